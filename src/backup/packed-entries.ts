@@ -8,6 +8,7 @@ import { RESERVED_BYTES } from '../wire/kv/layout.ts';
 import { tagOfPartitionKey } from '../wire/kv/partition-format.ts';
 import { RESERVED_PIECE, RESERVED_RESTORE } from '../wire/kv/reserved-kinds.ts';
 import {
+  ENTRY_JOB,
   ENTRY_TIMER,
   ENTRY_VALUE,
   type Entry,
@@ -18,6 +19,7 @@ import {
 } from '../wire/kv/restore-format.ts';
 
 const NONE: readonly Entry[] = [];
+const RELATIVE_KINDS: readonly number[] = [ENTRY_VALUE, ENTRY_TIMER, ENTRY_JOB];
 
 export class PackedEntries {
   /** The `aheadMs` of each such partition, by its tag. */
@@ -38,7 +40,7 @@ export class PackedEntries {
     const bytes = aheadMs === undefined ? undefined : this.#joiner.add(value);
     if (aheadMs === undefined || bytes === undefined) return NONE;
     return Array.from(readEntries(bytes), (entry) => {
-      const isRelative = (entry.kind === ENTRY_VALUE || entry.kind === ENTRY_TIMER) && entry.timeMs !== 0;
+      const isRelative = RELATIVE_KINDS.includes(entry.kind) && entry.timeMs !== 0;
       return isRelative ? { ...entry, timeMs: Math.max(1, entry.timeMs - aheadMs) } : entry;
     });
   }

@@ -43,6 +43,7 @@ import {
   AT_DATE,
   ENTRY_FAILED,
   ENTRY_ID,
+  ENTRY_JOB,
   ENTRY_MESSAGE,
   ENTRY_TIMER,
   ENTRY_VALUE,
@@ -53,6 +54,7 @@ import {
 import { noBackup } from './format.ts';
 import type { CallerMachine } from './migrated-image.ts';
 import { PackedEntries } from './packed-entries.ts';
+import { PartitionJobs } from './partition-jobs.ts';
 import { BackupReader } from './reader.ts';
 import { type BackupRecord, type BackupShard, openShard, readShards } from './records.ts';
 
@@ -80,16 +82,19 @@ export async function openPartition(file: string, tag: string, signal?: AbortSig
   try {
     const { head } = reader;
     const wanted = shardOf(tag, { shards: head.shards, byTag: true });
+    const jobs = new PartitionJobs(tag, wanted);
+    const offsetOf = ({ store, logTimeMs }: BackupShard): number =>
+      // A store of 0.13 may have no calendar.
+      Math.round(store?.calendarOffset || Date.parse(head.stateAt ?? head.madeAt) - logTimeMs);
+    // A queue can be in any shard, so all records pass through `jobs`.
+    const withJobs = (shard: BackupShard): BackupShard => ({ ...shard, records: jobs.passing(shard, offsetOf(shard)) });
     for (;;) {
-      const shard = shards.next().value as BackupShard;
+      const shard = withJobs(shards.next().value as BackupShard);
       const { machine = { kind: 'kv', version: 0 } } = shard;
       if (machine.kind !== 'partitioned')
         throw noBackup(`${file} holds ${machineLabel(machine)}, which has no partitions. Nothing was changed.`);
       if (shard.shard === wanted) {
-        // A store of 0.13 may have no calendar.
-        const offsetMs = Math.round(
-          shard.store?.calendarOffset || Date.parse(head.stateAt ?? head.madeAt) - shard.logTimeMs,
-        );
+        const offsetMs = offsetOf(shard);
         const momentMs = shard.logTimeMs + offsetMs;
         const partition = new PartitionReader(shard, tag, offsetMs);
         return {
@@ -98,6 +103,11 @@ export async function openPartition(file: string, tag: string, signal?: AbortSig
           // A backup of 0.13 may have been made long after its moment, and then only the shard's last batch tells that.
           stateAt: new Date(head.stateAt ?? momentMs),
           entries: partition.entries(),
+          *jobs() {
+            for (const later of shards) yield* turnsIn(withJobs(later));
+            yield* jobs.entries();
+          },
+          unownedJobs: () => jobs.unowned,
           async migrate(machine, target, signal) {
             const { migratePartition } = await import('./partition-migration.ts');
             const task = {
@@ -120,7 +130,7 @@ export async function openPartition(file: string, tag: string, signal?: AbortSig
           [Symbol.dispose]: close,
         };
       }
-      for (const _turn of paced(shard.records).filter((record) => record === undefined)) {
+      for (const _turn of turnsIn(shard)) {
         await turn();
         if (signal?.aborted === true) throw abortedUnsent();
       }
@@ -142,6 +152,10 @@ function* paced(records: Iterable<BackupRecord>): Generator<BackupRecord | undef
     yield undefined;
   }
 }
+
+/** Reads a shard, and yields whenever the event loop should run. */
+const turnsIn = ({ records }: BackupShard): Iterable<undefined> =>
+  paced(records).filter((record) => record === undefined);
 
 /** A key with a lease belongs to a running client, which has lost it since. */
 const hasLease = ({ expiry }: BackupRecord): boolean => endsWithLease(expiry);
@@ -221,7 +235,8 @@ export class PartitionReader {
     const leftMs = expiry - this.#shard.logTimeMs;
     if (hasPrefix(key, this.#keys.ids) || this.#isEarlierId(record))
       return leftMs > 0 ? [{ kind: ENTRY_ID, timeMs: leftMs, key: key.subarray(-ONCE_ID_BYTES), value }] : [];
-    if (hasPrefix(key, this.#keys.restore) || hasPrefix(key, this.#keys.pieces)) return this.#packed.read(record);
+    if (hasPrefix(key, this.#keys.restore) || hasPrefix(key, this.#keys.pieces))
+      return this.#packed.read(record).filter(({ kind }) => kind !== ENTRY_JOB);
     if (hasPrefix(key, this.#keys.generation) && leftMs > 0) [this.#generation] = readNumbers(value, 1);
     if (hasPrefix(key, this.#keys.cursor)) this.#cursor = readCursor(value);
     return messageKeyKind(key) === 0 ? this.#readTimer(record) : this.#readMessage(record);

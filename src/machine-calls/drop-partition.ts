@@ -71,8 +71,8 @@ export async function dropPartition(
 }
 
 /**
- * Waits until the shard has swept the partition, and has unpacked or discarded the pieces of a restore, whose number it
- * passes to `onPieces`. That time grows with the partition, so only each look has a timeout.
+ * Waits until the shard has swept the partition, has unpacked or discarded the pieces of a restore, whose number it
+ * passes to `onPieces`, and has fired its overdue timers. That time grows with the partition, so only each look has a timeout.
  */
 export async function awaitSettled(
   calls: KvCalls,

@@ -46,7 +46,8 @@ interface SlotTime {
  * The limits of the timers that one batch handles, so that many timers that are due together delay commands only
  * briefly. Each write of a timer or its handler first removes up to 1,000 expired keys, each with its own revision, so
  * revisions count too. Neither limit may ever change, because a replayed log must handle each timer at the same position.
- * The timers that fell due in an outage have no limit, because no command may precede them.
+ * The timers that fell due in an outage have no limit, because no command may precede them. Those of a restored partition
+ * have the limits, because its commands can be refused meanwhile (machine/kv/restored-partitions).
  */
 const TIMERS_PER_BATCH = 500;
 const REVISIONS_PER_BATCH = 4000;

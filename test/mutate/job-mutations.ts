@@ -7,7 +7,7 @@ const KEEPER = ['unit/replica/worker/time-keeper.test'];
 
 export const JOB_MUTATIONS: readonly Mutation[] = [
   m('machine/kv/job-groups', 'isFirst ? firstInLine', 'true ? firstInLine', 'groups: a removal frees a job', GROUPS),
-  m('machine/messages/inbox', 'delayMs, group }', 'delayMs }', 'groups: enqueue loses the group', [
+  m('machine/messages/jobs', 'delayMs, group }', 'delayMs }', 'groups: enqueue loses the group', [
     'sim/nodes/handlers/job-groups.test',
   ]),
   m('machine/kv/image', 'store, own, this.#downMs', 'store, own', 'downtime: a snapshot has later expiries', KV),

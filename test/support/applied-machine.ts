@@ -86,6 +86,14 @@ export class AppliedMachine {
     runSteps(this.applier.restore(image.values()));
   }
 
+  /** Loads the image of a shard that a resharding has built, which has no sessions. */
+  loadImage(image: Uint8Array[]): void {
+    runSteps(this.applier.restore(image.values()));
+    this.logTimeMs = this.applier.logTimeMs;
+    this.#number = 0;
+    this.#applyBatch(this.#batch.begin(this.logTimeMs).openSession(1, 0));
+  }
+
   /** Applies one batch, which may be empty. */
   apply(...payloads: Uint8Array[]): Uint8Array[] {
     const batch = this.#batch.begin(this.logTimeMs);

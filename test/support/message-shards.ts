@@ -31,8 +31,14 @@ export function withSmallBacklog<M extends { createMachine(options: MachineOptio
 export class MessageShard extends AppliedMachine {
   readonly shard: number;
 
-  constructor(machine: ConstructorParameters<typeof AppliedMachine>[0], shard: number, shards = SHARDS, more = {}) {
-    super(machine, { groupId: shard, shards, ...more });
+  constructor(
+    machine: ConstructorParameters<typeof AppliedMachine>[0],
+    shard: number,
+    shards = SHARDS,
+    more = {},
+    identity = {},
+  ) {
+    super(machine, { groupId: shard, shards, ...more }, identity);
     this.shard = shard;
   }
 

@@ -1,7 +1,7 @@
 /**
  * Keeps callers from the routing keys whose timers fell due in an outage, and still wait for a full backlog. A command
  * could otherwise pay an order that its timer has yet to cancel. Messages pass, because only they can drain the backlog.
- * Callers are kept from a partition in the same way while its restore is being unpacked.
+ * Callers are kept from a partition in the same way while its restore is being unpacked, and its overdue timers fire.
  */
 
 import { partitionEnd } from '../../api/partitions.ts';

@@ -1,7 +1,8 @@
 /**
  * Lets the next job of a group go when the first one is deleted. Only the first job of a group has a `wait/` key, so a
  * claim never meets the others. The machine does this, and not the worker, so that it takes no further command and
- * holds for workers of any release. store/recipes/queue describes the keys.
+ * holds for workers of any release. store/recipes/queue describes the keys. For the same reason, it deletes the keys that
+ * name a job's owner (wire/kv/job-owners).
  * @hot
  */
 
@@ -10,7 +11,7 @@ import { CHANGE_DELETE, SEQUENCE_BYTES } from '../../wire/kv/layout.ts';
 import { LOG_ORDER } from '../../wire/kv/queue-jobs.ts';
 import { areEqual, byteAt, copyWords, setByte } from './block.ts';
 import { type KvHashTable, keyAt } from './hash-table.ts';
-import type { KvRecords } from './records.ts';
+import { type KvRecords, PARKED_PREFIX, PARKED_WORDS } from './records.ts';
 
 /** The keys of every queue begin with these bytes, which are followed by a zero byte, the name and another. */
 export const QUEUES = new Int32Array(
@@ -19,11 +20,12 @@ export const QUEUES = new Int32Array(
 export const QUEUES_BYTES = 4 * QUEUES.length;
 export const PLACE_BYTES = LOG_ORDER.length + SEQUENCE_BYTES;
 const JOB = 'job/';
+const FROM = 'from/';
 const GROUP = 'group/';
 const LINE = 'line/';
 const WAIT = 'wait/';
 const KEY_WORDS = KEY_BYTES_MAX / 4 + 2;
-/** A `group/` or `wait/` key, and a `line/` key. All shards of a thread share them. */
+/** A `group/` or `wait/` key, and a `line/` key or an owner entry. All shards of a thread share them. */
 const sibling = new Int32Array(KEY_WORDS);
 const line = new Int32Array(KEY_WORDS);
 
@@ -35,7 +37,9 @@ export function leaveGroup(records: KvRecords, words: Int32Array, at: number, le
   for (let i = 0; i < JOB.length; i++) if (byteAt(words, at, prefix + i) !== JOB.charCodeAt(i)) return;
   const { store } = records;
   copyWords(words, at, (prefix + 3) >> 2, sibling, 0);
-  const member = find(records.store, sibling, writeSibling(prefix, GROUP, words, at, length));
+  const from = find(store, sibling, writeSibling(prefix, FROM, words, at, length));
+  if (from !== 0) leaveOwner(records, from, words, at, length);
+  const member = find(store, sibling, writeSibling(prefix, GROUP, words, at, length));
   const groupBytes = member === 0 ? 0 : groupBytesOf(records, member);
   const placeAt = prefix + LINE.length + groupBytes;
   if (groupBytes === 0 || placeAt + PLACE_BYTES > KEY_BYTES_MAX) return;
@@ -48,6 +52,19 @@ export function leaveGroup(records: KvRecords, words: Int32Array, at: number, le
   if (own !== 0) records.forget(own, records.hashOf(own), CHANGE_DELETE);
   const next = isFirst ? firstInLine(records, placeAt) : 0;
   if (next !== 0) release(records, prefix, next);
+}
+
+/** Deletes the `from/` entry at the address `from`, and the owner entry of the `job/` key at `words[at]`. */
+function leaveOwner(records: KvRecords, from: number, words: Int32Array, at: number, length: number): void {
+  const { store } = records;
+  if (store.valueLength(from) !== 4 || 4 * PARKED_WORDS + length > KEY_BYTES_MAX) return;
+  copyWords(PARKED_PREFIX, 0, PARKED_WORDS - 1, line, 0);
+  // Any other first byte would name a key that is really parked.
+  line[PARKED_WORDS - 1] = store.page(from)[store.valueAt(from)] & ~0xff;
+  copyWords(words, at, (length + 3) >> 2, line, PARKED_WORDS);
+  const entry = find(store, line, 4 * PARKED_WORDS + length);
+  records.forget(from, records.hashOf(from), CHANGE_DELETE);
+  if (entry !== 0) records.forget(entry, records.hashOf(entry), CHANGE_DELETE);
 }
 
 /** Gives the job whose `line/` entry is at `block` a `wait/` key. */

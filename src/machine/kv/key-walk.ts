@@ -10,6 +10,20 @@ const FETCHED_BLOCKS = 16;
 const scratch = new Int32Array(KEY_BYTES_MAX / 4 + 1);
 const scratchBytes = new Uint8Array(scratch.buffer);
 
+/** The part of `KvRecords` that `reserveKey` uses. */
+interface Records {
+  readonly store: KvHashTable;
+  readonly revision: Float64Array;
+  prepare(
+    words: Int32Array,
+    at: number,
+    length: number,
+    hash: number,
+    valueLength: number,
+    willExpire: boolean,
+  ): number;
+}
+
 /** Returns a key as padded words, which are valid until the next call. */
 export function wordsOfKey(key: Uint8Array): Int32Array {
   scratch[key.length >> 2] = 0;
@@ -20,6 +34,30 @@ export function wordsOfKey(key: Uint8Array): Int32Array {
 export function keyOfBlock(store: KvHashTable, block: number): Uint8Array {
   const at = 4 * keyAt(block);
   return new Uint8Array(store.region(block).bytes.subarray(at, at + store.keyLength(block)));
+}
+
+/** Returns a view of an entry's value. */
+export function valueOfBlock(store: KvHashTable, block: number): Uint8Array {
+  const at = 4 * store.valueAt(block);
+  return store.region(block).bytes.subarray(at, at + store.valueLength(block));
+}
+
+/** Returns the address of a key's entry, even if it has expired, or 0. */
+export function findKey(store: KvHashTable, key: Uint8Array): number {
+  if (key.length > KEY_BYTES_MAX) return 0;
+  const words = wordsOfKey(key);
+  return store.find(words, 0, key.length, store.hash(words, 0, key.length));
+}
+
+/** Stores a value of zeros under one of the engine's own keys, which the history does not show. Returns its address. */
+export function reserveKey(records: Records, key: Uint8Array, length: number, expiry = 0): number {
+  const { store } = records;
+  const words = wordsOfKey(key);
+  const hash = store.hash(words, 0, key.length);
+  records.revision[0] += 1;
+  const block = store.setExpiry(records.prepare(words, 0, key.length, hash, length, expiry !== 0), hash, expiry);
+  store.page(block).fill(0, store.valueAt(block), store.valueAt(block) + ((length + 3) >> 2));
+  return block;
 }
 
 export function blockHasPrefix(store: KvHashTable, block: number, prefix: Uint8Array): boolean {

@@ -2,17 +2,19 @@
  * Keeps the pieces of the partitions that are being restored (wire/kv/restore-format), and turns them into records in
  * steps. All of that is in reserved keys, so snapshots, backups and resharding carry a restore along.
  *
- *   begin ─▶ LOADING ─ switch, with a drop ─▶ UNPACKING ─ a step before each batch ─▶ done, and overdue timers fire
+ *   begin ─▶ LOADING ─ switch, with a drop ─▶ UNPACKING ─ a step before each batch ─▶ FIRING, if timers are overdue ─▶ done
  *               └─ cancel, a drop, another restore or silence ─▶ DISCARDING ◀─ a drop ─┘
  *
  * The switch decides the outcome. Until its last piece is unpacked, nothing may see the partition (machine/hosting/
  * unpacking-guard), and none of its timers fires. What ends is unpacked in the order of its end, so a value is held for the
- * timers before it just as after an outage (timer-order.ts).
+ * timers before it just as after an outage (timer-order.ts). Overdue timers then fire at the usual pace, and only the
+ * partition's own callers wait for them. Before PACED_RESTORES_FROM, they all fire in one slot.
  */
 
 import { CONTRACTS, ensures } from '../../base/assert.ts';
 import { heartbeat } from '../../base/heartbeat.ts';
 import { KEY_BYTES_MAX, PAYLOAD_BYTES_MAX } from '../../base/limits.ts';
+import { OWNED_JOBS_FROM, PACED_RESTORES_FROM } from '../../base/rules.ts';
 import { calendar } from '../../wire/kv/expiry.ts';
 import {
   CHANGE_DELETE,
@@ -25,6 +27,7 @@ import { encodeNumbers } from '../../wire/kv/message-format.ts';
 import { hasPrefix, partitionKey } from '../../wire/kv/partition-format.ts';
 import { dueKey, parkedKey, readRoutedKey, reservedKey } from '../../wire/kv/reserved-keys.ts';
 import {
+  RESERVED_CATCH_UP,
   RESERVED_LOADING,
   RESERVED_PARTITION_ID,
   RESERVED_PIECE,
@@ -34,6 +37,7 @@ import {
 import {
   AT_DATE,
   ENTRY_ID,
+  ENTRY_JOB,
   ENTRY_TIMER,
   ENTRY_VALUE,
   type Entry,
@@ -41,6 +45,7 @@ import {
   LOADING_KEPT_MS,
   ORDER_OF_SWITCH,
   PHASE_DISCARDING,
+  PHASE_FIRING,
   PHASE_LOADING,
   PHASE_UNPACKING,
   PieceJoiner,
@@ -52,7 +57,7 @@ import {
 } from '../../wire/kv/restore-format.ts';
 import { beginCatchUp } from './downtime.ts';
 import { SWEPT_PER_STEP } from './dropped-partitions.ts';
-import { blocksWith, keyOfBlock, wordsOfKey } from './key-walk.ts';
+import { blocksWith, findKey, keyOfBlock, reserveKey, valueOfBlock, wordsOfKey } from './key-walk.ts';
 import type { KvRecords } from './records.ts';
 import { Region } from './region.ts';
 import { JITTER_MS } from './timer-order.ts';
@@ -64,6 +69,11 @@ const RESERVED_PER_ENTRY = IMAGE_RECORD_BYTES + 8;
 const PIECE_BYTES_MAX = 1 << 16;
 /** Only a damaged entry has a later time. */
 const TIME_MS_MAX = 2 ** 51;
+/**
+ * While the outbox has no room for jobs, a step is still taken at this interval. Their channel may be blocked by a message
+ * that waits for the unpacking.
+ */
+const JOB_PAUSE_MS = 1000;
 const NOTHING = new Uint8Array(0);
 const RESTORES = reservedKey(RESERVED_RESTORE, 0);
 /** The value that is being stored. */
@@ -73,11 +83,20 @@ export interface Restore extends RestoreState {
   readonly tag: Uint8Array;
 }
 
+/** Sends the jobs of a backup to their queues (machine/messages/job-restores). */
+export interface JobSender {
+  readonly hasRoom: boolean;
+  send(tag: Uint8Array, job: Entry, delayMs: number, calendarMs: number): void;
+}
+
 export class RestoredPartitions {
+  /** The machine sets it. One of 0.14 does not, but neither does it reach OWNED_JOBS_FROM. */
+  jobs: JobSender | undefined;
   /** The partitions that are being unpacked, in braces. */
   unpacking: readonly Uint8Array[] = [];
-  /** True if the next batch has a step to take. */
-  isBusy = false;
+  /** Those in PHASE_FIRING, which ends in the batch after their last overdue timer. */
+  #firing: readonly Uint8Array[] = [];
+  #hasPieces = false;
   #all: Restore[] = [];
   readonly #owner: { readonly records: KvRecords };
 
@@ -89,6 +108,25 @@ export class RestoredPartitions {
     return this.#all.length;
   }
 
+  /** True if the next batch has a step to take. */
+  get isBusy(): boolean {
+    return this.#hasPieces || this.firing.length < this.#firing.length;
+  }
+
+  /** The partitions whose overdue timers have yet to fire, in braces. An engine of 0.14 lacks it. */
+  get firing(): readonly Uint8Array[] {
+    return this.#firing.length === 0 ? this.#firing : this.#stillFiring();
+  }
+
+  /** This is apart from `firing`, whose every call would otherwise allocate a closure's context. */
+  #stillFiring(): Uint8Array[] {
+    return this.#firing.filter((tag) => this.#hasCatchUp(tag));
+  }
+
+  #hasCatchUp(tag: Uint8Array): boolean {
+    return this.#find(partitionKey(RESERVED_CATCH_UP, tag)) !== 0;
+  }
+
   /** Must be called when the store has been restored. */
   rebuild(): void {
     const { store } = this.#owner.records;
@@ -97,7 +135,8 @@ export class RestoredPartitions {
       tag: keyOfBlock(store, block).subarray(RESERVED_BYTES),
     }));
     this.unpacking = this.#all.filter(({ phase }) => phase === PHASE_UNPACKING).map(({ tag }) => tag);
-    this.isBusy = this.#all.some(({ phase }) => phase !== PHASE_LOADING);
+    this.#firing = this.#all.filter(({ phase }) => phase === PHASE_FIRING).map(({ tag }) => tag);
+    this.#hasPieces = this.#all.some(({ phase }) => phase === PHASE_UNPACKING || phase === PHASE_DISCARDING);
   }
 
   of(tag: Uint8Array): Restore | undefined {
@@ -110,7 +149,7 @@ export class RestoredPartitions {
   }
 
   begin(tag: Uint8Array, id: number, logTimeMs: number): void {
-    this.load({ tag, id, phase: PHASE_LOADING, pieces: 0, aheadMs: 0, firstTimerMs: 0 }, NOTHING, logTimeMs);
+    this.load({ ...readState(NOTHING), tag, id, phase: PHASE_LOADING }, NOTHING, logTimeMs);
   }
 
   /** Stores the pieces of a step. They may arrive in any order, and twice. */
@@ -122,12 +161,12 @@ export class RestoredPartitions {
     for (const { place, entries, bytes } of readPieces(body)) {
       key.set(place, prefix.length);
       if (bytes.length > PIECE_BYTES_MAX || this.#find(key) !== 0) continue;
-      const block = this.#reserve(key, 4 + bytes.length + RESERVED_PER_ENTRY * entries);
+      const block = reserveKey(this.#owner.records, key, 4 + bytes.length + RESERVED_PER_ENTRY * entries);
       store.page(block)[store.valueAt(block)] = bytes.length;
       this.#valueOf(block).set(bytes, 4);
       restore.pieces += 1;
     }
-    this.#reserve(partitionKey(RESERVED_LOADING, restore.tag), 0, logTimeMs + LOADING_KEPT_MS);
+    reserveKey(this.#owner.records, partitionKey(RESERVED_LOADING, restore.tag), 0, logTimeMs + LOADING_KEPT_MS);
     this.#save(restore);
   }
 
@@ -136,7 +175,8 @@ export class RestoredPartitions {
   }
 
   /** Must follow the drop of the partition. Yields the entries that are not for the store, and takes the first step. */
-  *switchTo(restore: Restore, momentMs: number, logTimeMs: number): Generator<Entry> {
+  *switchTo(restore: Restore, momentMs: number, logTimeMs: number, rules: number): Generator<Entry> {
+    restore.rules = rules >= OWNED_JOBS_FROM ? rules : 0;
     restore.aheadMs = Math.max(0, momentMs - logTimeMs - this.#owner.records.calendarOffset);
     const order = Uint8Array.of(...new Uint8Array(7), ORDER_OF_SWITCH);
     for (let bytes = this.#take(restore, order); bytes !== undefined; bytes = this.#take(restore, order))
@@ -157,13 +197,28 @@ export class RestoredPartitions {
         if (loading === 0 || records.isExpired(loading, logTimeMs)) this.discard(restore);
         continue;
       }
+      if (restore.phase === PHASE_FIRING) {
+        if (!this.#hasCatchUp(restore.tag)) this.#end(restore);
+        continue;
+      }
+      if (this.#awaitsRoom(restore, logTimeMs)) continue;
       if (restore.phase === PHASE_UNPACKING) this.#unpack(restore, logTimeMs);
       else this.#removePieces(restore);
       if (restore.pieces > 0) this.#save(restore);
       else this.#end(restore);
       const isServed = restore.pieces === 0 && restore.phase === PHASE_UNPACKING;
       if (isServed && this.#hasOverdueTimer(restore, logTimeMs) && records.order.keepsTimers)
-        beginCatchUp(records, logTimeMs + records.calendarOffset - JITTER_MS);
+        this.#catchUp(restore, logTimeMs + records.calendarOffset - JITTER_MS);
+    }
+  }
+
+  /** Makes the timers that are due by this date fire before the partition's calls. */
+  #catchUp(restore: Restore, untilMs: number): void {
+    const { records } = this.#owner;
+    if (restore.rules < PACED_RESTORES_FROM) beginCatchUp(records, untilMs);
+    else {
+      reserveKey(records, partitionKey(RESERVED_CATCH_UP, restore.tag), 0, calendar(untilMs));
+      this.#save({ ...restore, phase: PHASE_FIRING });
     }
   }
 
@@ -173,6 +228,11 @@ export class RestoredPartitions {
       for (; restore.pieces > 0; yield) this.#unpack(restore, logTimeMs);
       this.#save(restore);
     }
+  }
+
+  #awaitsRoom({ phase, pieces, lastJobMs }: Restore, logTimeMs: number): boolean {
+    const isRecent = Math.abs(logTimeMs + this.#owner.records.calendarOffset - lastJobMs) < JOB_PAUSE_MS;
+    return phase === PHASE_UNPACKING && pieces > 0 && lastJobMs !== 0 && isRecent && this.jobs?.hasRoom === false;
   }
 
   #hasOverdueTimer({ firstTimerMs }: Restore, logTimeMs: number): boolean {
@@ -189,7 +249,9 @@ export class RestoredPartitions {
   #save(restore: Restore): void {
     if (CONTRACTS) ensures(this.#countPieces(restore.tag) === restore.pieces, 'W26: a restore must count its pieces');
     const value = encodeState(restore);
-    this.#valueOf(this.#reserve(partitionKey(RESERVED_RESTORE, restore.tag), value.length)).set(value);
+    this.#valueOf(reserveKey(this.#owner.records, partitionKey(RESERVED_RESTORE, restore.tag), value.length)).set(
+      value,
+    );
     this.rebuild();
   }
 
@@ -235,7 +297,9 @@ export class RestoredPartitions {
       left -= bytes.length / BYTES_PER_KEY;
       for (const entry of readEntries(bytes)) {
         left -= 1;
-        if (isSound(entry)) this.#add(restore, entry, logTimeMs);
+        if (!isSound(entry)) continue;
+        if (entry.kind === ENTRY_JOB) this.#sendJob(restore, entry, logTimeMs);
+        else this.#add(restore, entry, logTimeMs);
       }
     }
   }
@@ -271,6 +335,14 @@ export class RestoredPartitions {
     restore.firstTimerMs ||= endMs;
   }
 
+  #sendJob(restore: Restore, job: Entry, logTimeMs: number): void {
+    if (restore.rules < OWNED_JOBS_FROM) return;
+    const nowMs = logTimeMs + this.#owner.records.calendarOffset;
+    restore.lastJobMs = nowMs;
+    // A date ahead of the next batch's would pass to the channel's later messages, which a drop judges by theirs.
+    this.jobs?.send(restore.tag, job, Math.max(0, job.timeMs - restore.aheadMs - nowMs), nowMs - JITTER_MS);
+  }
+
   #addId(tag: Uint8Array, id: Uint8Array, record: Uint8Array, expiry: number): void {
     this.#put(Buffer.concat([partitionKey(RESERVED_PARTITION_ID, tag), id]), record, expiry);
   }
@@ -287,22 +359,8 @@ export class RestoredPartitions {
     records.put(found, words, 0, key.length, hash, staged, 0, value.length, expiry);
   }
 
-  /** Stores a value of zeros under one of the restore's own keys, which the history does not show. */
-  #reserve(key: Uint8Array, length: number, expiry = 0): number {
-    const { records } = this.#owner;
-    const { store } = records;
-    const words = wordsOfKey(key);
-    const hash = store.hash(words, 0, key.length);
-    records.revision[0] += 1;
-    const block = store.setExpiry(records.prepare(words, 0, key.length, hash, length, expiry !== 0), hash, expiry);
-    store.page(block).fill(0, store.valueAt(block), store.valueAt(block) + ((length + 3) >> 2));
-    return block;
-  }
-
   #find(key: Uint8Array): number {
-    const { store } = this.#owner.records;
-    const words = wordsOfKey(key);
-    return store.find(words, 0, key.length, store.hash(words, 0, key.length));
+    return findKey(this.#owner.records.store, key);
   }
 
   #remove(block: number): void {
@@ -311,9 +369,7 @@ export class RestoredPartitions {
   }
 
   #valueOf(block: number): Uint8Array {
-    const { store } = this.#owner.records;
-    const at = 4 * store.valueAt(block);
-    return store.region(block).bytes.subarray(at, at + store.valueLength(block));
+    return valueOfBlock(this.#owner.records.store, block);
   }
 }
 

@@ -12,8 +12,8 @@ import { item } from '../../wire/kv/encode.ts';
 import {
   encodeNumbers,
   FAILED_TIMER,
+  isForQueues,
   MESSAGE_COMMAND,
-  MESSAGE_JOB,
   type Message,
   type RecordReader,
   rangeOfKind,
@@ -50,7 +50,7 @@ export const senderGeneration = (message: RecordReader): number =>
 
 /** True for a command or a return between two keys of the partition. */
 export const isWithin = ({ kind, from, to }: Message, tag: Uint8Array): boolean =>
-  kind !== MESSAGE_JOB && kind !== FAILED_TIMER && hasPrefix(from, tag) && hasPrefix(to, tag);
+  !isForQueues(kind) && kind !== FAILED_TIMER && hasPrefix(from, tag) && hasPrefix(to, tag);
 
 /** Returns the generation that a return, or a command within a partition, is for. */
 export function ownGeneration(message: RecordReader): number {

@@ -9,10 +9,9 @@
 import { json } from '../../api/codecs/codecs.ts';
 import { align } from '../../base/bits.ts';
 import { SynodError } from '../../base/errors.ts';
-import { DEFERRED_MESSAGES_FROM } from '../../base/rules.ts';
-import { encodeUtf8, readUtf8 } from '../../base/utf8.ts';
+import { DEFERRED_MESSAGES_FROM, OWNED_JOBS_FROM } from '../../base/rules.ts';
+import { readUtf8 } from '../../base/utf8.ts';
 import { item } from '../../wire/kv/encode.ts';
-import { ONCE_KEY } from '../../wire/kv/layout.ts';
 import {
   DELIVER_HEADER_BYTES,
   type DeferredReport,
@@ -30,8 +29,8 @@ import {
   FAILED_TIMER,
   failedId,
   isAfter,
+  isForQueues,
   MESSAGE_FAILURE,
-  MESSAGE_JOB,
   MESSAGE_RETURN,
   type Position,
   RecordReader,
@@ -40,15 +39,15 @@ import {
   readCursor,
   readNumbers,
 } from '../../wire/kv/message-format.ts';
-import { addJob } from '../../wire/kv/queue-jobs.ts';
+import { hasPrefix } from '../../wire/kv/partition-format.ts';
 import { RESERVED_DELIVERED } from '../../wire/kv/reserved-kinds.ts';
-import { decodeAt } from '../../wire/typed-protocol.ts';
 import { emptyCommand } from '../command-batch.ts';
 import type { HostedCommand, SendPermit } from '../hosted-machine.ts';
 import type { Backlog } from './backlog.ts';
 import { DeferredMessages } from './deferred.ts';
 import type { FailedMessages } from './failed.ts';
 import { type Generations, readStamp, senderGeneration } from './generations.ts';
+import type { Jobs } from './jobs.ts';
 import { NO_HANDLER } from './message-writer.ts';
 import { MalformedWrite, type ReservedStore } from './reserved-store.ts';
 import type { StagedMessages } from './staged-messages.ts';
@@ -72,6 +71,7 @@ export interface InboxParts {
   staged: StagedMessages;
   failed: FailedMessages;
   generations: Generations;
+  jobs: Jobs;
   recipient: Recipient;
   shard: number;
 }
@@ -85,7 +85,6 @@ interface Delivery {
 
 /** The most deferred messages that run before one batch. A replayed log must run the same ones. */
 const RESUMED_PER_BATCH = 500;
-const RECIPE_PREFIX = Uint8Array.from(ONCE_KEY.slice(0, -1));
 const NOT_TAKEN = 'onReturn is missing or threw';
 const OVERFLOWED = 'cannot wait, because failed or multiplying messages fill the backlog';
 const UNHANDLED_REPLY = 'that key has no handler for this reply';
@@ -146,7 +145,8 @@ export class Inbox {
       if (end > payload.length || !message.read(at + 4, end) || message.kind === FAILED_TIMER) status = MALFORMED;
       else if (rules < DEFERRED_MESSAGES_FROM && (message.depth > 0 || message.kind === MESSAGE_FAILURE))
         status = MALFORMED;
-      else if (message.version > version || this.#isForUnpacking(message)) status = WAITING;
+      else if (rules < OWNED_JOBS_FROM && message.kind > FAILED_TIMER) status = MALFORMED;
+      else if (message.version > version || this.#awaitsRestore(message)) status = WAITING;
       if (status !== DONE) break;
       at = align(end, 4);
       if (!isAfter(message.atMs, number, cursor)) continue;
@@ -200,6 +200,25 @@ export class Inbox {
     return this.#refuse(message, source, position, depth, code);
   }
 
+  /** What the restore turns away, or does not concern, must not keep its purge from the queues. */
+  #awaitsRestore(message: RecordReader): boolean {
+    if (this.#call.rules < OWNED_JOBS_FROM) return this.#isForUnpacking(message);
+    if (isForQueues(message.kind) || !(this.#isForUnpacking(message) || this.#awaitsTimers(message))) return false;
+    return this.#parts.generations.judge(message) === undefined;
+  }
+
+  /**
+   * Like a caller, another partition must not overtake the overdue timers of a restored one. Its message passes if the
+   * backlog grows, because the timers may need the channel, and the shard's other callers would soon be refused.
+   */
+  #awaitsTimers({ bytes, fromAt, toAt, extraAt }: RecordReader): boolean {
+    const { store, backlog } = this.#parts;
+    const { firing } = store.port.direct.restores;
+    for (let i = 0; i < firing.length && backlog.bytes < backlog.limit / 2; i++)
+      if (hasPrefix(bytes, firing[i], toAt, extraAt)) return !hasPrefix(bytes, firing[i], fromAt, toAt);
+    return false;
+  }
+
   #isForUnpacking({ bytes, toAt, extraAt }: RecordReader): boolean {
     return this.#parts.store.port.direct.restores.covers(bytes, toAt, extraAt);
   }
@@ -230,7 +249,7 @@ export class Inbox {
   #receive(message: RecordReader, source: number, position: Position): number {
     const { recipient, staged, backlog } = this.#parts;
     const { kind, depth, atMs } = message;
-    if (kind === MESSAGE_JOB) return this.#addJob(message);
+    if (isForQueues(kind)) return this.#addJob(message);
     const turnedAway = this.#turnAway(message, source, position, depth);
     if (turnedAway !== undefined) return turnedAway;
     if (kind === MESSAGE_FAILURE) return this.#keep(message, source, position, reasonOfFailure(message));
@@ -304,7 +323,7 @@ export class Inbox {
 
   #addJob(message: RecordReader): number {
     try {
-      this.#storeJob(message);
+      this.#parts.jobs.receive(message, this.#call.rules);
       return 0;
     } catch (error) {
       // `enqueue` has checked every job, so this is a stored one that a caller wrote. The kv machine refuses it whole.
@@ -312,14 +331,6 @@ export class Inbox {
       this.#parts.recipient.warn('job', () => `the damaged record of a job was dropped: ${error.message}`);
       return 3;
     }
-  }
-
-  #storeJob({ bytes, toAt, extraAt, bodyAt, end }: RecordReader): void {
-    const [id, delayMs, group] = decodeAt(json, bytes, extraAt, bodyAt) as [string, number, string?];
-    const queue = readUtf8(bytes, toAt, extraAt);
-    // These are the keys of `recipeKeys` in store/keyspace.
-    const keyOf = (key: string): Uint8Array => Buffer.concat([RECIPE_PREFIX, encodeUtf8(`queue\0${queue}\0${key}`)]);
-    this.#parts.store.write(addJob(keyOf, { id, payload: bytes.subarray(bodyAt, end), delayMs, group }));
   }
 }
 

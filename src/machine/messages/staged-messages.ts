@@ -167,7 +167,7 @@ export class StagedMessages {
   }
 
   /** Moves the messages to the outbox, and returns their checksum, which is 0 if there are none. */
-  commit(call: HostedCommand): number {
+  commit(call: Pick<HostedCommand, 'calendarMs'>): number {
     if (this.#count === 0) return 0;
     const calendarMs = call.calendarMs ?? 0;
     const digest = mixReply(this.#count, words, 0, this.#end, 0);

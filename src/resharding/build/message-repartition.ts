@@ -17,6 +17,7 @@ import {
   encodeCursor,
   encodeMessage,
   isAfter,
+  MESSAGE_PURGE,
   type Message,
   messageKey,
   numberOfKey,
@@ -29,6 +30,7 @@ import {
   RESERVED_FAILED,
   RESERVED_MESSAGE,
 } from '../../wire/kv/reserved-kinds.ts';
+import { encodeScope, readScope } from '../../wire/kv/job-owners.ts';
 import { cannotReshard } from '../refusals.ts';
 import { textOfKey } from './placement.ts';
 import { RECORD_REVISION } from './record-merge.ts';
@@ -91,13 +93,23 @@ export class MessageRepartition {
     // Dates must not decrease within a channel. The sort is stable, so it keeps the order of each old one.
     return [...this.#deferred, ...pending]
       .sort((one, other) => one.message.atMs - other.message.atMs)
-      .map(({ shard: oldSource, key, message }) => {
-        const [shard, target] = [this.#place(oldSource, message.from), this.#place(shardOfKey(key), message.to)];
+      .flatMap((one) => this.#withTargets(one))
+      .map(({ shard: oldSource, message, target }) => {
+        const shard = this.#place(oldSource, message.from);
         const number = (counts.get(`${shard} ${target}`) ?? 0) + 1;
         counts.set(`${shard} ${target}`, number);
         const value = encodeMessage({ ...message, atMs: Math.max(message.atMs, earliestMs) });
         return { shard, key: messageKey(target, number), value };
       });
+  }
+
+  /** The queues of a purge may now be in any shard. */
+  #withTargets({ shard, key, message }: Stored): { shard: number; target: number; message: Message }[] {
+    if (message.kind !== MESSAGE_PURGE) return [{ shard, target: this.#place(shardOfKey(key), message.to), message }];
+    return Array.from({ length: this.#shards }, (_, target) => {
+      const extra = encodeScope([...readScope(message.extra), [target, this.#shards]]);
+      return { shard, target, message: { ...message, extra } };
+    });
   }
 
   /** The old channels are the only evidence of what a recovery has lost, so shard 0 takes over their counts. */

@@ -9,8 +9,9 @@ import { KEY_BYTES_MAX } from '../../base/limits.ts';
 import { readUtf8 } from '../../base/utf8.ts';
 import { routeOfStoredKey } from '../../store/keyspace.ts';
 import { PARKED_PREFIX_BYTES, reservedKind } from '../../store/reserved-kind.ts';
+import { PURGES } from '../../wire/kv/job-owners.ts';
 import { tagOfLoggedId } from '../../wire/kv/logged-ids.ts';
-import { tagOfPartitionKey } from '../../wire/kv/partition-format.ts';
+import { hasPrefix, tagOfPartitionKey } from '../../wire/kv/partition-format.ts';
 import { CATCH_UP_KEY, readRoutedKey } from '../../wire/kv/reserved-keys.ts';
 import { RESERVED_PARKED } from '../../wire/kv/reserved-kinds.ts';
 import { StrayKeys } from '../refusals.ts';
@@ -89,7 +90,7 @@ export class Placement {
     // A command that was sent as bytes has no routing key, and neither have its timers.
     if (timer?.route.length === 0) return source % this.plan.to;
     if (timer !== undefined) return this.ofRoute(source, textOfKey(timer.route));
-    if (kind >= 0 || Buffer.compare(key, CATCH_UP_KEY) === 0) return UNROUTED;
+    if (kind >= 0 || Buffer.compare(key, CATCH_UP_KEY) === 0 || hasPrefix(key, PURGES)) return UNROUTED;
     const route = routeOfStoredKey(key);
     const isMachineKey =
       this.#prefixIsRoute && route.startsWith('{') && this.#hash(tagOf(route)) % this.plan.from === source;

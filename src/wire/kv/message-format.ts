@@ -45,6 +45,12 @@ export const MESSAGE_FAILURE = 4;
  * value. It is in no channel. From RULES_13 on.
  */
 export const FAILED_TIMER = 5;
+/** Deletes the jobs of the partition `from` for its restore (wire/kv/job-owners). It has no `to`. From OWNED_JOBS_FROM on. */
+export const MESSAGE_PURGE = 6;
+/** A job of a backup for the queue `to`. `extra` is the JSON of its delay, and `body` a `RestoredJob`. */
+export const MESSAGE_RESTORED_JOB = 7;
+/** True for the messages that go to the queues, and not to a handler. */
+export const isForQueues = (kind: number): boolean => kind === MESSAGE_JOB || kind >= MESSAGE_PURGE;
 /** The first byte of a failed timer's id. The id of a message begins with its date, and so sorts before it. */
 export const FAILED_TIMER_ID_BYTE = 0xff;
 
@@ -297,7 +303,8 @@ export class RecordReader {
     this.extraAt = this.toAt + view.getUint16(start + 20, true);
     this.bodyAt = this.extraAt + view.getUint16(start + 22, true);
     this.end = end;
-    return this.bodyAt <= end && this.kind >= MESSAGE_COMMAND && this.kind <= FAILED_TIMER && this.depth <= DEPTH_MAX;
+    const isKnown = this.kind >= MESSAGE_COMMAND && this.kind <= MESSAGE_RESTORED_JOB;
+    return this.bodyAt <= end && isKnown && this.depth <= DEPTH_MAX;
   }
 
   /** True if the current record is a command from a key to itself. */

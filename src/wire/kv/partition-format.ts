@@ -13,7 +13,7 @@
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
 import { ONCE_ID_BYTES, ONCE_KEY, RESERVED_BYTES } from './layout.ts';
 import { reservedKey } from './reserved-keys.ts';
-import { RESERVED_PARTITION_ID, RESERVED_PIECE } from './reserved-kinds.ts';
+import { RESERVED_CATCH_UP, RESERVED_PARTITION_ID, RESERVED_PIECE } from './reserved-kinds.ts';
 
 // Operations as in wire/kv/message-commands.
 /** Answers with 1 if the partition had any value, and otherwise with 0. */
@@ -32,12 +32,16 @@ export function partitionKey(kind: number, tag: Uint8Array): Uint8Array {
   return key;
 }
 
+/** Returns the tag with which `bytes` begin. */
+export const leadingTag = (bytes: Uint8Array): Uint8Array => bytes.subarray(0, bytes.indexOf(CLOSING_BRACE) + 1);
+
 /** Returns the tag in one of the keys above, or undefined for any other key. */
 export function tagOfPartitionKey(key: Uint8Array): Uint8Array | undefined {
   const kind = key[RESERVED_BYTES - 1];
-  if (!(kind >= RESERVED_PARTITION_ID && kind <= RESERVED_PIECE)) return undefined;
+  const isCatchUp = kind === RESERVED_CATCH_UP && key.length > RESERVED_BYTES;
+  if (!isCatchUp && !(kind >= RESERVED_PARTITION_ID && kind <= RESERVED_PIECE)) return undefined;
   if (ONCE_KEY.some((byte, at) => at < RESERVED_BYTES - 1 && key[at] !== byte)) return undefined;
-  return key.subarray(RESERVED_BYTES, key.indexOf(CLOSING_BRACE, RESERVED_BYTES) + 1);
+  return leadingTag(key.subarray(RESERVED_BYTES));
 }
 
 /** True if `bytes[from, to)` begins with `prefix`. */

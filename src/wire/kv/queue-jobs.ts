@@ -51,12 +51,14 @@ export interface NewJob {
   payload: Uint8Array;
   delayMs: number;
   group?: string | undefined;
+  /** The value of its `wait/` key, if it has had attempts. */
+  waiting?: string | undefined;
 }
 
 /** Returns the transaction that adds a machine's job, whose id need not be remembered once it is done. */
-export function addJob(keyOf: KeyOf, { id, payload, delayMs, group }: NewJob): Item[] {
+export function addJob(keyOf: KeyOf, job: NewJob): Item[] {
+  const { id, payload, delayMs, group, waiting = JSON.stringify({ id, isAuto: true, attempt: 0 }) } = job;
   const wait = keyOf(`wait/${LOG_ORDER}`);
-  const waiting = JSON.stringify({ id, isAuto: true, attempt: 0 });
   return [
     item.stamp(keyOf(`id/${id}`), PLACE_TEMPLATE, TEMPLATE_DIGITS_AT),
     item.append(keyOf(`job/${LOG_ORDER}`), payload),

@@ -8,24 +8,25 @@
  *   kind             resharding                    a partition's drop         a partition's restore from a backup
  *   ID               by its hash, or copied        frees those with its hash  takes those with its hash
  *   LEASE            copied                        -                          leaves out the keys with a lease
- *   PARKED           like the key that it hides    frees its timers           takes its timers
+ *   PARKED           like the key that it hides    frees its timers           takes its timers and jobs
  *   RUN              copied                        -                          -
  *   TIMER            by its routing key            frees it                   derives it from the due key
  *   DUE              by its routing key            frees it                   takes it
- *   MESSAGE          renumbered, if undelivered    outdates it                takes it, if undelivered and within it
+ *   MESSAGE          renumbered, if undelivered    outdates it                takes it, if undelivered, and a job or within it
  *   TRIMMED          left out                      -                          -
  *   DELIVERED        left out, but for the losses  -                          reads it
  *   FAILED           by its receiver               frees it                   takes it
  *   HOLD             left out                      -                          -
  *   DEFERRED         becomes a MESSAGE             outdates it                takes it, if within it
  *   DEFERRED_ORDER   left out                      -                          -
- *   CATCH_UP         copied                        -                          sets it, if timers are overdue
+ *   CATCH_UP         by its tag, or copied         -                          sets it, if timers are overdue
  *   LOGGED_ID        by its tag, or like ID        frees it                   takes it as a PARTITION_ID
  *   PARTITION_ID     by its tag                    frees it                   takes it
  *   SWEEP            by its tag                    writes it                  -
  *   GENERATION       by its tag                    writes it                  reads it
  *   RESTORE, PIECE   by its tag                    discards it                takes the entries, after the switch
  *   LOADING          by its tag                    discards it                -
+ *   PURGE            copied                        -                          leaves out its jobs
  *
  * A record is *copied* to every new shard that could own it (resharding/build/placement). A message is *outdated* by the
  * partition's new generation (machine/messages/generations). A restore reads the backup in backup/partition-source.
@@ -35,7 +36,7 @@
 export const RESERVED_ID = 0;
 // Their keys are built in wire/kv/reserved-keys.
 export const RESERVED_LEASE = 1;
-/** Hides a claimed job, a delayed job or a timer until it expires. */
+/** Hides a claimed job, a delayed job or a timer until it expires. The owner entries of jobs have this kind too. */
 export const RESERVED_PARKED = 2;
 /** The replies of a client's last run (wire/kv/run). */
 export const RESERVED_RUN = 3;
@@ -52,7 +53,7 @@ export const RESERVED_HOLD = 10;
 export const RESERVED_DEFERRED = 11;
 export const RESERVED_DEFERRED_ORDER = 12;
 
-/** Exists until the timers that fell due in an outage have fired (machine/kv/timer-order). */
+/** Exists until the timers that fell due in an outage, or those of a restored partition, have fired (machine/kv/timer-order). */
 export const RESERVED_CATCH_UP = 13;
 /** A record of the log of ids (wire/kv/logged-ids). */
 export const RESERVED_LOGGED_ID = 15;
@@ -65,3 +66,5 @@ export const RESERVED_GENERATION = 18;
 export const RESERVED_RESTORE = 20;
 export const RESERVED_LOADING = 21;
 export const RESERVED_PIECE = 22;
+/** Exists while a restore deletes a partition's jobs in this shard (wire/kv/job-owners). */
+export const RESERVED_PURGE = 23;

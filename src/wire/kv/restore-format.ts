@@ -10,6 +10,7 @@
  *   RESTORE │ tag           ─▶ the numbers of a RestoreState (machine/kv/restored-partitions)
  *   LOADING │ tag           ─▶ nothing. It expires if the caller stops sending.
  *   PIECE │ tag │ place     ─▶ length, 4 bytes │ bytes │ zeros, for the memory that the entries will need
+ *   CATCH_UP │ tag          ─▶ nothing. Its date has passed, but it is held behind the overdue timers (machine/kv/timer-order).
  *
  * Pieces sort by their place, whose numbers are big-endian. Each holds whole entries of one order, or a part of one entry.
  */
@@ -25,6 +26,8 @@ export const STEP_BEGIN = 1;
 export const STEP_LOAD = 2;
 export const STEP_SWITCH = 3;
 export const STEP_CANCEL = 4;
+/** The body of a switch that replaces the partition's jobs too. A caller of 0.14 sends no jobs, so its switch leaves them. */
+export const WITH_JOBS = Uint8Array.of(1);
 /** An outcome beside those of message-commands, where ABSENT means that the restore has been ended. */
 export const OTHER_VERSION = MALFORMED + 1;
 
@@ -33,6 +36,8 @@ export const PHASE_LOADING = 1;
 /** The old partition is dropped. The pieces are turned into its records, and its callers wait. */
 export const PHASE_UNPACKING = 2;
 export const PHASE_DISCARDING = 3;
+/** The partition is in place, and its callers wait while its overdue timers fire. From PACED_RESTORES_FROM on. */
+export const PHASE_FIRING = 4;
 
 /** The log time for which a shard keeps the pieces of a silent caller. */
 export const LOADING_KEPT_MS = 60_000;
@@ -47,11 +52,15 @@ export const ENTRY_ID = 3;
 export const ENTRY_FAILED = 4;
 /** A message between two keys of the partition that has yet to be applied. It has no key. */
 export const ENTRY_MESSAGE = 5;
+/** A `RestoredJob` (wire/kv/job-owners), with the name of its queue. The time is the date at which it is due, or 0. */
+export const ENTRY_JOB = 6;
 /** Added to the kind of a value or timer whose end follows the calendar. */
 export const AT_DATE = 0x80;
 
 /** The switch itself takes the pieces of this order. */
 export const ORDER_OF_SWITCH = 0;
+/** The jobs come last, because a job that starts early would find its partition closed. */
+const ORDER_OF_JOBS = 2 ** 52;
 export const PLACE_BYTES = 16;
 export const PIECE_HEADER_BYTES = PLACE_BYTES + 8;
 export const ENTRY_HEADER_BYTES = 16;
@@ -78,14 +87,18 @@ export interface RestoreState {
   aheadMs: number;
   /** The due date of the first timer that has been unpacked, or 0. */
   firstTimerMs: number;
+  /** The rules of the switch, or 0 if they precede OWNED_JOBS_FROM. */
+  rules: number;
+  /** The date at which the last job was sent, or 0. */
+  lastJobMs: number;
 }
 
-export const encodeState = ({ phase, id, pieces, aheadMs, firstTimerMs }: RestoreState): Uint8Array =>
-  encodeNumbers(phase, id, pieces, aheadMs, firstTimerMs);
+export const encodeState = ({ phase, id, pieces, aheadMs, firstTimerMs, rules, lastJobMs }: RestoreState): Uint8Array =>
+  encodeNumbers(phase, id, pieces, aheadMs, firstTimerMs, ...(rules === 0 ? [] : [rules, lastJobMs]));
 
 export function readState(value: Uint8Array): RestoreState {
-  const [phase, id, pieces, aheadMs, firstTimerMs] = readNumbers(value, 5);
-  return { phase, id, pieces, aheadMs, firstTimerMs };
+  const [phase, id, pieces, aheadMs, firstTimerMs, rules, lastJobMs] = readNumbers(value, 7);
+  return { phase, id, pieces, aheadMs, firstTimerMs, rules, lastJobMs };
 }
 
 export interface RestoreStep {
@@ -133,11 +146,16 @@ export interface PartitionSource extends Disposable {
   hadValues?: boolean;
   /** Yields undefined now and then while it reads other data. */
   entries: Iterable<Entry | undefined>;
+  /** Reads the other shards, and so must follow `entries`. */
+  jobs(): Iterable<Entry | undefined>;
+  /** After `jobs`, returns the number of the machine's jobs that have no owner. */
+  unownedJobs(): number;
 }
 
 /** Whatever ends is unpacked last, in the order of its end, so that no value ends before an earlier timer is back. */
 export function orderOf({ kind, timeMs }: Entry): number {
   if (kind === ENTRY_FAILED || kind === ENTRY_MESSAGE) return ORDER_OF_SWITCH;
+  if (kind === ENTRY_JOB) return ORDER_OF_JOBS;
   return kind === ENTRY_ID ? 1 : 1 + timeMs;
 }
 

@@ -12,6 +12,7 @@ import { HttpServer } from '../../../src/server/http/server.ts';
 import { openTestCluster } from '../../../src/testing/index.ts';
 import { encodeHold, encodeOperation, encodeRelease } from '../../../src/wire/kv/message-commands.ts';
 import { OP_RESTORE } from '../../../src/wire/kv/partition-format.ts';
+import { readStep, STEP_SWITCH } from '../../../src/wire/kv/restore-format.ts';
 import { MachineModules } from '../../support/machine-modules.ts';
 import { runCli } from '../../support/run-cli.ts';
 import { unpackFixture } from '../../support/stored-directory.ts';
@@ -69,7 +70,7 @@ for (const way of ['embedded', 'remote'])
     for (const { id } of await Array.fromAsync(failedTimers(db).list())) await failedTimers(db).remove(id);
     for (const key of ['{a}user', '{ab}user']) {
       await db.propose(key, { put: { plan: 'later', extra: 1 }, timer: ['bill', 3 * HOUR_MS, {}] }, { id: 'pay' });
-      await db.propose(key, { timer: ['later', 1000, { put: { rang: true } }] });
+      await db.propose(key, { timer: ['later', HOUR_MS / 2, { put: { rang: true } }] });
     }
     const answers = caller.subscribe('{a}user', 'values');
     assert.equal((await answers.next()).value, { extra: 1, plan: 'later' });
@@ -139,8 +140,13 @@ test("a backup's messages within the partition arrive once, and those under way 
   await sendAll('backup');
   const file = await backUp(db, scratch);
   await sendAll('later');
-  await restorePartition(db.inBytes, 'a', file, undefined);
-  await operate(encodeRelease(hold));
+  // The call also waits for its own messages to the queues, so the hold must end at the switch.
+  const log = async (step: Uint8Array, options: Any) => {
+    const reply = await db.inBytes.propose('{a}', step, options);
+    if (readStep(step).step === STEP_SWITCH) await operate(encodeRelease(hold));
+    return reply;
+  };
+  await restorePartition(db.inBytes, 'a', file, undefined, { log });
   await db.delivered();
   assert.equal(await Promise.all(['{a}own', '{a}payee', '{b}payee', '{b}payer'].map((key) => db.read(key, 'values'))), [
     { backup: true },
@@ -272,7 +278,7 @@ test('the command restores a partition, and says which moment it holds', async (
   await db.dropPartition('a');
   const { code, stdout, stderr } = await runCli(['partition', 'restore', 'a', file, '--url', remote.url]);
   assert.is(code, 0, stderr);
-  assert.match(stdout, /^restored the partition a as of \d{4}-\S+Z, with 1 value and 1 timer\n$/);
+  assert.match(stdout, /^restored the partition a as of \d{4}-\S+Z, with 1 value, 1 timer and 0 jobs\n$/);
   assert.equal(await db.read('{a}user', 'values'), { plan: 'plan of a' });
 });
 
