@@ -1,4 +1,5 @@
 /** What each scene of stored-scenes-14.ts must do once the rules of this release have begun on its data. */
+import { rejects } from 'node:assert';
 import { join } from 'node:path';
 import * as assert from 'uvu/assert';
 import type { Form } from '../../support/habits-13.ts';
@@ -7,17 +8,36 @@ import { runJobs, type Stage } from './stored-scenes.ts';
 import { jobsOf, keyIn, QUEUES, type SceneName } from './stored-scenes-14.ts';
 import { NEW_RULES as EARLIER } from './stored-scenes-later.ts';
 
-async function handlers({ db }: Stage, form: Form): Promise<void> {
-  await db.propose(keyIn(form, 'ann'), { type: 'promise', how: 'unreplicated' });
-  assert.is(await db.propose(keyIn(form, 'ann'), { type: 'count' }), 3);
+async function promises({ db }: Stage, form: Form): Promise<void> {
+  const ann = keyIn(form, 'ann');
+  await db.propose(ann, { type: 'promise', how: 'unreplicated' });
+  assert.is(await db.propose(ann, { type: 'count' }), 3);
+  // That would stop the shard of a plain state.
+  if (form !== 'plain')
+    await rejects(db.propose(ann, { type: 'promise', how: 'caught' }), { code: 'ERR_SYNOD_MACHINE_BUG' });
+}
+
+async function handlers(stage: Stage, form: Form): Promise<void> {
+  await promises(stage, form);
+  const [{ db }, eve] = [stage, keyIn(form, 'eve')];
+  await db.propose(eve, {
+    type: 'tell',
+    to: 'flo',
+    message: { type: 'give', result: { type: 'deposit', amount: 30 } },
+  });
+  await until(async () => 'returned' in (await db.read(eve, null)));
+  const { returned, balance } = await db.read(eve, null);
+  assert.equal([returned, balance], [['ERR_SYNOD_MACHINE_FAILED'], 60]);
 }
 
 export const NEW_RULES: Record<SceneName, (stage: Stage) => Promise<void>> = {
   handlers: (stage) => handlers(stage, 'sharded'),
   calls: (stage) => handlers(stage, 'partitioned'),
-  plain: (stage) => handlers(stage, 'plain'),
+  plain: (stage) => promises(stage, 'plain'),
   async values({ db }) {
-    assert.is(await db.index('byDue').count(['dated']), 6);
+    const due = db.index('byDue');
+    assert.equal([await due.count(['open'], { to: 5000 }), await due.count(['dated'], { to: '2027-03-13' })], [2, 2]);
+    assert.is(await db.index('published').count([]), 2);
   },
   async jobs(stage) {
     const { api, db, stored } = stage;
