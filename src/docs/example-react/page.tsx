@@ -9,8 +9,14 @@ const user = new URLSearchParams(document.body.dataset.user);
 const { origin } = document.body.dataset;
 // Browsers offer `crypto.randomUUID` only over HTTPS and on the loopback address.
 const newId = () => crypto.getRandomValues(new Uint32Array(4)).join('-');
+// A finger needs 44 pixels.
+const CONTROL = { minHeight: 44, maxWidth: '100%', margin: 2, boxSizing: 'border-box', font: 'inherit' } as const;
+const ALERT = { color: '#b00020', fontWeight: 'bold' };
 // The attribute `disabled` would take the focus from a button.
-const disabledIf = (isDisabled: boolean) => ({ 'aria-disabled': isDisabled, style: { opacity: isDisabled ? 0.5 : 1 } });
+const disabledIf = (isDisabled: boolean) => ({
+  'aria-disabled': isDisabled,
+  style: { ...CONTROL, opacity: isDisabled ? 0.5 : 1 },
+});
 
 function Room({ room }: { room: number }) {
   const live = useSubscription(trpc.room.subscriptionOptions(room));
@@ -45,7 +51,8 @@ function Room({ room }: { room: number }) {
           {live.status === 'connecting' && ' (connecting…)'}
         </p>
         <label>
-          Topic <input maxLength={100} value={topic} onChange={(event) => setTopic(event.target.value)} />
+          Topic{' '}
+          <input style={CONTROL} maxLength={100} value={topic} onChange={(event) => setTopic(event.target.value)} />
         </label>
         <button type="submit" {...disabledIf(!canBook)}>
           Book
@@ -54,7 +61,9 @@ function Room({ room }: { room: number }) {
           Release
         </button>
         {action.isPending && ' Waiting…'}
-        <p role="alert">{action.error?.message}</p>
+        <p role="alert" style={ALERT}>
+          {action.error?.message}
+        </p>
       </fieldset>
     </form>
   );

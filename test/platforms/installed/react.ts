@@ -135,6 +135,9 @@ async function checkHooks(ann: Page, bob: Page, cy: Page): Promise<void> {
 
   await book(bob, 1, 'Lunch');
   await expectRoom(bob, 1, 'ann had already booked this room.', 'alert');
+  assert.equal(await bob.evaluate("getComputedStyle(document.querySelector('[role=alert]')).fontWeight"), '700');
+  for (const control of await roomOf(bob, 1).locator('input, button').all())
+    assert.ok(((await control.boundingBox())?.height ?? 0) >= 44);
   await roomOf(bob, 1).getByRole('button', { name: 'Release' }).click();
   await expectRoom(bob, 1, "The booking was ann's.", 'alert');
   await book(cy, 1, 'Another team');

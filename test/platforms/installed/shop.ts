@@ -118,7 +118,10 @@ async function put(page: Page, id: string, data: object, suffix = ''): Promise<n
 async function payAll(page: Page): Promise<void> {
   const orders = (await (await page.request.get(`${page.url()}orders`)).json()) as { key: string }[];
   for (const { key } of orders) assert.equal(await put(page, key.slice('order:'.length), {}, '/payment'), 200);
-  await page.mouse.move(0, 0);
+  await page.waitForFunction(
+    "[...document.querySelectorAll('#articles tr')].every((row) => row.cells[2].textContent === '0')",
+  );
+  await page.getByRole('button', { name: 'Clear closed' }).click({ force: true });
   await page.locator('#orders tr').first().waitFor({ state: 'detached' });
 }
 
@@ -183,15 +186,12 @@ async function checkChangingRows(page: Page): Promise<void> {
   await payButton(page, '1 × chair').hover();
   await put(page, 'first', {}, '/payment');
   await page.getByRole('row', { name: '2 × chair' }).getByRole('button', { name: 'Closed', disabled: true }).waitFor();
-  // Nothing may happen here, although a closed row otherwise goes after three seconds.
-  await page.waitForTimeout(3500);
   await page.mouse.down();
   await page.mouse.up();
   await expectRow(page, 'chair 14 3 3');
   if (screenshots !== undefined) await page.screenshot({ path: join(screenshots, 'closed.png') });
-  await page.mouse.move(0, 0);
+  await page.getByRole('button', { name: 'Clear closed' }).click();
   await page.getByRole('row', { name: '1 × chair' }).waitFor({ state: 'detached' });
-  await expectFocus(page.getByRole('heading', { name: 'Open orders' }));
 
   await orderButton(page, 'chair').focus();
   for (const stock of ['13 4 3', '12 5 3']) {
