@@ -59,6 +59,8 @@ export function watchScene(scene: Scene, now: number): Monitor {
     return {
       nodes: Array.from({ length: nodes }, (_, index) => {
         const member = memberOf(index, isTrouble ? scene.members?.[index] : undefined);
+        for (const [other, { state }] of Object.entries(scene.members ?? {}))
+          if (isTrouble && state === 'down' && member.state !== 'down') member.unlinked.push(Number(other));
         if (scene.flaps && index === nodes - 1 && second % 2 === 1) member.log = 'slow';
         const calls = { rate: Math.round(RATE * (1 + 0.05 * Math.sin(second / 7))), readRate: 9000, inFlight: 36 };
         return member.state === 'down' || !member.isHeard ? member : { ...member, calls };

@@ -59,6 +59,8 @@ export interface MemberOverview {
   isNew?: boolean;
   /** True if the member has just started or returned, and some of its links are not up yet. */
   isConnecting?: boolean;
+  /** True for a member whose state is `down` although no majority has confirmed that. It may be running. */
+  isUnreachable?: boolean;
   /** The calls that enter through this node. Absent for a replica, and if the node has not reported them. */
   calls?: CallRates;
   /**
@@ -176,7 +178,7 @@ export interface Overview extends Verdict, CallRates {
   self: number;
   /** True if the reporting node was removed from the cluster. It then knows nothing about the cluster's health. */
   isRemoved?: boolean;
-  /** True if the voters that the reporting node cannot reach are a majority, which may be serving without it. */
+  /** True if the voters that the reporting node can reach are no majority. The others may be serving without it. */
   isCutOff?: boolean;
   /** True while the reporting node has paused its calls for resharding. The other fields then keep their last values. */
   isPaused?: boolean;

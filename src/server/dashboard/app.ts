@@ -239,7 +239,7 @@ function readMoment(now: Overview, { seconds, from, cursor, rate, reads, p99 }: 
   const slow = p99[index];
   input.setAttribute(
     'aria-valuetext',
-    `${when}: ${written} writes and ${read} reads per second, p99 ${slow ?? DASH} ms`,
+    `${when}: ${written} writes and ${read} reads per second, p99 ${orDash(slow, milliseconds)}`,
   );
   fill('rate', written);
   fill('reads', read);

@@ -75,7 +75,7 @@ function showName(row: HTMLTableRowElement, node: MemberOverview, now: Overview)
     .filter((one) => one?.state === 'up' && !one.isConnecting);
   const isApart = isUp && !node.isConnecting && others.length > 0;
   const duration = `${state.starts.has(node.since) ? 'at least ' : ''}${ago(now.at - node.since)}`;
-  const absence = `${now.isCutOff && node.state === 'down' ? 'unreachable' : node.state} ${duration}`;
+  const absence = `${node.isUnreachable ? 'unreachable' : node.state} ${duration}`;
   const notes = [
     now.kind === 'node' && node === now.nodes[now.self] && !now.isRemoved && 'this node',
     node.isNonVoting && (node.isLearning ? node.state !== 'joining' && 'joining' : 'standby'),

@@ -150,7 +150,10 @@ const OVERVIEW_SCHEMAS = {
       unlinked: INTEGERS,
     },
     {
-      ...each('isNonVoting isLearning isNew isConnecting isUnsettled isCatchingUp hasLostRecords', BOOLEAN),
+      ...each(
+        'isNonVoting isLearning isNew isConnecting isUnreachable isUnsettled isCatchingUp hasLostRecords',
+        BOOLEAN,
+      ),
       calls: object(each('rate readRate inFlight', NUMBER)),
       clockOffsetMs: NUMBER,
       lag: words('setsPace', 'leftBehind'),

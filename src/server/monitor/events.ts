@@ -9,24 +9,29 @@ export interface Seen {
   at: number;
   leaders: string;
   nodes: readonly MemberOverview[];
-  isCutOff?: boolean | undefined;
 }
 
-type Change = [HappenedEvent['level'], string];
+export interface NotedEvent extends HappenedEvent {
+  /** Present if the event is about the leaders of these shards. `describe` gives its text for any list of shards. */
+  leaders?: { shards: number[]; describe(shards: readonly number[]): string };
+}
+
+/** The time is that of the later observation, unless the change has its own. */
+type Change = [HappenedEvent['level'], string, Partial<Pick<NotedEvent, 'at' | 'leaders'>>?];
 
 /** `observer` names the node that has seen both. A shard may have a leader although that node knows none. */
-export function changesBetween(before: Seen, after: Seen, observer?: string): HappenedEvent[] {
+export function changesBetween(before: Seen, after: Seen, observer?: string): NotedEvent[] {
   // Resharding replaces all links and leaders, which is no further news.
   if (after.leaders.length !== before.leaders.length)
     return [{ at: after.at, text: `the cluster now has ${plural(after.leaders.length, 'shard')}`, level: 'ok' }];
   const removed = before.nodes.filter(({ name }) => rowOf(after, name) === undefined);
   const changes: Change[] = [
     ...removed.map(({ name }): Change => ['ok', `${name} was removed`]),
-    ...after.nodes.flatMap((node) => memberChanges(rowOf(before, node.name), node, after.isCutOff === true)),
+    ...after.nodes.flatMap((node) => memberChanges(rowOf(before, node.name), node)),
     ...linkChanges(before, after),
     ...leaderChanges(before, after, observer),
   ];
-  return changes.map(([level, text]) => ({ at: after.at, text, level }));
+  return changes.map(([level, text, more]) => ({ at: after.at, text, level, ...more })).sort((a, b) => a.at - b.at);
 }
 
 function rowOf({ nodes }: Seen, name: string): MemberOverview | undefined {
@@ -35,14 +40,17 @@ function rowOf({ nodes }: Seen, name: string): MemberOverview | undefined {
 
 const isStandby = ({ isNonVoting, isLearning }: MemberOverview): boolean => isNonVoting === true && isLearning !== true;
 
-function memberChanges(before: MemberOverview | undefined, now: MemberOverview, isCutOff: boolean): Change[] {
-  const { name, state, log, votes } = now;
+function memberChanges(before: MemberOverview | undefined, now: MemberOverview): Change[] {
+  const { name, state, log, votes, since, isUnreachable } = now;
   if (before === undefined) return [['ok', `${name} was added${isStandby(now) ? ' as a standby' : ''}`]];
   const words: Change[] = [];
   if (before.state !== state)
     words.push(
-      state === 'down' ? ['bad', `${name} is ${isCutOff ? 'unreachable' : 'down'}`] : ['ok', `${name} is ${state}`],
+      state === 'down'
+        ? ['bad', `${name} is ${isUnreachable ? 'unreachable' : 'down'}`, { at: since }]
+        : ['ok', `${name} is ${state}`],
     );
+  else if (before.isUnreachable && !isUnreachable) words.push(['bad', `${name} is down`]);
   if (before.isNonVoting === true && now.isNonVoting !== true) words.push(['ok', `${name} is now a voter`]);
   if (before.isNonVoting !== true && isStandby(now)) words.push(['ok', `${name} is now a standby`]);
   // Without a report, the remaining fields are placeholders.
@@ -83,14 +91,19 @@ function leaderChanges(before: Seen, after: Seen, observer: string | undefined):
   const leaderOf = ({ leaders, nodes }: Seen, shard: number): string | undefined =>
     nodes[Number.parseInt(leaders[shard], 36)]?.name;
   const changed = [...Array(shards).keys()].filter((shard) => leaderOf(before, shard) !== leaderOf(after, shard));
-  const lost = changed.filter((shard) => after.leaders[shard] === '-').length;
-  const gained = changed.length - lost;
-  const words: Change[] = [];
-  if (lost > 0 && observer !== undefined)
-    words.push(['warn', `${observer} knows no leader for ${plural(lost, 'shard')}`]);
-  else if (lost > 0) words.push(['warn', lost === 1 ? 'a shard lost its leader' : `${lost} shards lost their leader`]);
-  if (gained === 1)
-    words.push(['ok', `shard ${changed.find((shard) => after.leaders[shard] !== '-')} has a new leader`]);
-  else if (gained > 0) words.push(['ok', `${gained} shards have a new leader`]);
-  return words;
+  const describeLost = ({ length }: readonly number[]): string => {
+    if (observer !== undefined) return `${observer} knows no leader for ${plural(length, 'shard')}`;
+    return length === 1 ? 'a shard lost its leader' : `${length} shards lost their leader`;
+  };
+  const { lost = [], gained = [] } = Object.groupBy(changed, (shard) =>
+    after.leaders[shard] === '-' ? 'lost' : 'gained',
+  );
+  return [...leaderChange('warn', lost, describeLost), ...leaderChange('ok', gained, describeGained)];
+}
+
+const describeGained = (shards: readonly number[]): string =>
+  shards.length === 1 ? `shard ${shards[0]} has a new leader` : `${shards.length} shards have a new leader`;
+
+function leaderChange(level: Change[0], shards: number[], describe: typeof describeGained): Change[] {
+  return shards.length === 0 ? [] : [[level, describe(shards), { leaders: { shards, describe } }]];
 }

@@ -18,6 +18,8 @@ export interface HealthInput {
   isStarting: boolean;
   /** True if the reporting node is no longer a member. */
   isRemoved?: boolean;
+  /** The name of the reporting node. */
+  name?: string | undefined;
   /** True if the cluster has continued without the data directory of the reporting node. */
   isExcluded?: boolean;
   /** True if the reporting node has paused its calls for resharding. */
@@ -33,10 +35,27 @@ export interface HealthInput {
 /** Matches the problem of a member that is not connected, which is no news during a start. */
 const ABSENT = / is (?:down|unreachable)$/;
 
-/** True if the voters that a node cannot reach are a majority. It then cannot tell whether they are down or serving. */
+const countAway = (nodes: readonly MemberOverview[]): number =>
+  nodes.filter(({ state, isNonVoting }) => state === 'down' && isNonVoting !== true).length;
+
+/** True if the voters that a node can reach are no majority. It then cannot tell whether the others are down. */
 export function isCutOff(kind: HealthInput['kind'], nodes: readonly MemberOverview[]): boolean {
-  const away = nodes.filter(({ state, isNonVoting }) => state === 'down' && isNonVoting !== true);
-  return kind === 'node' && away.length >= majorityOf(nodes);
+  const voters = nodes.filter(({ isNonVoting }) => isNonVoting !== true).length;
+  return kind === 'node' && countAway(nodes) > voters - majorityOf(nodes);
+}
+
+/**
+ * Marks each absent node as unreachable, unless a majority of the voters reports that it has no link to it. One node's
+ * missing link may be its own fault, as after a pause of its process.
+ */
+export function markUnreachable(kind: HealthInput['kind'], nodes: readonly MemberOverview[]): MemberOverview[] {
+  const witnesses = nodes.filter(
+    ({ state, isHeard, isNonVoting }) => state !== 'down' && isHeard && isNonVoting !== true,
+  );
+  return nodes.map((node, index) => {
+    const isConfirmed = witnesses.filter(({ unlinked }) => unlinked.includes(index)).length >= majorityOf(nodes);
+    return kind === 'node' && node.state === 'down' && !isConfirmed ? { ...node, isUnreachable: true } : node;
+  });
 }
 
 export function assessHealth(cluster: HealthInput): Verdict {
@@ -52,7 +71,7 @@ export function assessHealth(cluster: HealthInput): Verdict {
   const mayStart = faults.length === 0 && !hasLostMajority(nodes);
   const isStarting = cluster.isStarting && mayStart;
   const isApart = isCutOff(kind, nodes);
-  const ofMembers = nodes.flatMap((node) => problemsOf(node, isApart));
+  const ofMembers = nodes.flatMap((node) => problemsOf(node, isApart || node.isUnreachable === true));
   const problems = [...ofMembers, ...findBrokenLinks(nodes), ...ofFiles, ...endings];
   problems.sort((left, right) => right.since - left.since);
   const say = (level: Verdict['level'], headline: string, text: string): Verdict => ({
@@ -81,7 +100,7 @@ export function assessHealth(cluster: HealthInput): Verdict {
   if (isStarting && voting < needed && nodes.every(({ state }) => state !== 'down'))
     return say('wait', 'Starting', `Every shard has a leader, but too few ${kind}s have reported that they vote.`);
   const advice = nodes.flatMap((node) => (node.state === 'down' ? [] : replicaProblems(node, '')))[0]?.why;
-  if (isApart) {
+  if (isApart && countAway(nodes) >= needed) {
     const text =
       `This node cannot reach ${absent}, so it cannot serve writes. They may be serving without it, so check them and ` +
       'the network before you restart anything. Stale reads still work here.';
@@ -121,7 +140,10 @@ export function assessHealth(cluster: HealthInput): Verdict {
 /** Describes a reporting node that cannot judge the cluster, or returns undefined. */
 function describeOwnState(cluster: HealthInput): Pick<Verdict, 'level' | 'title' | 'text'> | undefined {
   if (cluster.isRemoved === true) {
-    const text = 'This node is no longer a member, so stop it. Ask a current member about the health of the cluster.';
+    // The others may need its log until every shard has left it.
+    const text =
+      `The cluster has removed ${cluster.name ?? 'this node'}. Stop it once it logs "its data is no longer needed". ` +
+      'Ask a current member about the health of the cluster.';
     return { level: 'warn', title: 'Removed', text };
   }
   if (cluster.isExcluded === true) {
@@ -233,7 +255,8 @@ function withoutQuorum({ kind, nodes, durable = true }: HealthInput, missing: nu
   const isIntact = voters.every(({ state, votes }) => state === 'down' || votes);
   const promise = durable && isIntact ? ', and no acknowledged write is lost' : '';
   const text = `Writes are blocked until ${remedy ?? `${more} available`}. Stale reads still work${promise}.${advice}`;
-  return loss === undefined ? text : `${loss} ${text}`;
+  const reach = isCutOff(kind, nodes) ? 'Half of the voters are unreachable, so check the network too.' : [];
+  return [loss ?? [], reach, text].flat().join(' ');
 }
 
 /** Says how many members may fail. Operators act on that promise, so it counts only voters about which there is no doubt. */
@@ -291,7 +314,7 @@ function problemsOf(member: MemberOverview, isApart: boolean): Problem[] {
   }
   if (state === 'down') {
     const why = isApart
-      ? 'It may be serving with the others. Check the network, and ask it with synod status.'
+      ? 'It may be running, and even serving with others. Check the network, and ask it with synod status.'
       : 'If its process has stopped, start it again, and it will catch up automatically. Otherwise check the network.';
     const what = `${name} is ${isApart ? 'unreachable' : 'down'}`;
     return [{ level: 'bad', since, what, why, where: isApart ? 'on this host' : where, command: probeCommand(member) }];

@@ -9,7 +9,6 @@
 
 import type {
   CallRates,
-  HappenedEvent,
   IndexesOverview,
   MemberOverview,
   MemberState,
@@ -20,9 +19,10 @@ import type {
   Verdict,
 } from '../../api/status/overview.ts';
 import { withClocks } from './clock-health.ts';
-import { changesBetween } from './events.ts';
+import { EventList } from './event-list.ts';
+import { changesBetween, type Seen } from './events.ts';
 import { joined } from './faults.ts';
-import { assessHealth, isCutOff } from './health.ts';
+import { assessHealth, isCutOff, markUnreachable } from './health.ts';
 import { addToHistory, emptyHistory } from './history.ts';
 import { withIndexes } from './index-health.ts';
 import { withInstall } from './install-health.ts';
@@ -59,6 +59,8 @@ export interface Observation {
   device: string;
   durable: boolean;
   lost: number | null;
+  /** The name of the observing node, which has no row once it is removed. */
+  name?: string;
   isRemoved?: boolean;
   isExcluded?: boolean;
   isPaused?: boolean;
@@ -75,12 +77,13 @@ export interface MonitorSource {
   observe(): Observation;
 }
 
-const EVENTS_KEPT = 64;
 const SECOND_MS = 1000;
 /** The rates of logs and refusals span at least this time, however often somebody looks. */
 const RATE_MS_MIN = 900;
 /** After a longer time without a look, the time of a change is not known, so it is no event. */
 const EVENT_GAP_MS_MAX = 10_000;
+/** Events wait this long for the other nodes to confirm or refute that a member is down. */
+const DOUBT_MS = 5000;
 /** A cluster that still lacks leaders after this time is reported as failing rather than starting. */
 const START_MS_MAX = 60_000;
 /**
@@ -96,7 +99,9 @@ const STAGES_AGE_MS_MAX = 10_000;
 export class Monitor {
   readonly #source: MonitorSource;
   readonly #past: PastOverview = emptyHistory();
-  readonly #events: HappenedEvent[] = [];
+  readonly #events = new EventList();
+  /** The state that the events have described so far. It is undefined while changes are no news. */
+  #described: Seen | undefined;
   #overview: Overview | undefined;
   /** The last observation from which rates were computed, and those rates. */
   #sample: { at: number; observation: Observation; logRates: Map<string, number>; refusedRate: number } | undefined;
@@ -172,7 +177,7 @@ export class Monitor {
     const { p50, p99, device, durable, lost, commands, isRemoved = false, isExcluded = false } = observation;
     const before = this.#overview;
     const { logRates, refusedRate } = this.#ratesAt(at, observation);
-    const nodes = observation.nodes.map((seen, index) => {
+    const rows = observation.nodes.map((seen, index) => {
       const { logBytes: _, ...node } = seen;
       const earlier = before?.nodes.find(({ name }) => name === node.name);
       const state = this.#stateOf(seen, isRemoved || (isExcluded && index !== self), at);
@@ -181,6 +186,7 @@ export class Monitor {
       const since = sinceOf(earlier, { ...node, state }, at);
       return { ...node, state, url, since, logRate: logRates.get(node.name) ?? 0 };
     });
+    const nodes = markUnreachable(kind, rows);
     const leaderless = countOf(observation.leaders, '-');
     const isOutOfTouch = isRemoved || isExcluded || isCutOff(kind, nodes);
     const leaders = isOutOfTouch ? '?'.repeat(observation.leaders.length) : observation.leaders;
@@ -190,25 +196,24 @@ export class Monitor {
     if (isRecent && before.leaders.length !== leaders.length) [this.#startedAt, this.#hasServed] = [at, false];
     this.#startedAt ??= at;
     if (before === undefined)
-      this.#note([
+      this.#events.add([
         { at: this.#startedAt, level: 'wait', text: `${kind === 'node' ? nodes[self]?.name : 'the cluster'} started` },
       ]);
     const startMs = nodes.some(({ state }) => state === 'down') ? DEGRADED_START_MS_MAX : START_MS_MAX;
     const isStarting = !this.#hasServed && at - this.#startedAt < startMs;
     const isPaused = observation.isPaused === true;
     const { isConnecting = false, abandonedReshards = 0 } = observation;
-    const own = { isStarting, isRemoved, isPaused, isExcluded, isConnecting };
+    const own = { isStarting, isRemoved, isPaused, isExcluded, isConnecting, name: observation.name };
     const { memory, indexes, messages } = observation;
     const health = assessHealth({ kind, nodes, leaderless, shards: leaders.length, ...own, durable, at });
     this.#hasServed ||= leaderless === 0 && health.voting >= health.needed;
-    const reach = { ...(health.level === 'bad' && isCutOff(kind, nodes) && { isCutOff: true }) };
-    // The first links and leaders of a start are not news.
-    if (isRecent && before.level !== 'wait' && !isRemoved && !isExcluded)
-      this.#note(
-        changesBetween(before, { at, leaders, nodes, ...reach }, kind === 'node' ? nodes[self]?.name : undefined),
-      );
+    const reach = { ...(isCutOff(kind, nodes) && { isCutOff: true }) };
+    if (!isRecent || isRemoved || isExcluded) this.#described = undefined;
+    this.#noteChanges({ at, leaders, nodes }, health.level === 'wait');
+    if (isRemoved && before?.isRemoved !== true)
+      this.#events.add([{ at, level: 'warn', text: `${observation.name ?? 'this node'} was removed` }]);
     if (isRecent && abandonedReshards > this.#abandonedReshards)
-      this.#note([{ at, level: 'warn', text: 'an attempt to reshard was abandoned' }]);
+      this.#events.add([{ at, level: 'warn', text: 'an attempt to reshard was abandoned' }]);
     this.#abandonedReshards = abandonedReshards;
     const { refusedCalls = 0 } = observation;
     const verdict = this.#withWarnings(health, observation, nodes, refusedRate, at);
@@ -228,7 +233,7 @@ export class Monitor {
       observedSince: before?.observedSince ?? at,
       ...{ cluster, kind, self, canBreak, device, durable, p50, p99, stages, leaders, nodes, lost },
       acknowledged: commands,
-      events: [...this.#events],
+      events: this.#events.all,
     };
   }
 
@@ -250,9 +255,15 @@ export class Monitor {
     }, health);
   }
 
-  #note(events: readonly HappenedEvent[]): void {
-    this.#events.push(...events);
-    this.#events.splice(0, Math.max(0, this.#events.length - EVENTS_KEPT));
+  /** Notes the changes up to `seen`, unless a member's absence is still in doubt and may turn out to be none. */
+  #noteChanges(seen: Seen, isStarting: boolean): void {
+    const { kind, self } = this.#source;
+    const { at, nodes } = seen;
+    if (!isStarting && nodes.some(({ isUnreachable, since }) => isUnreachable && at - since < DOUBT_MS)) return;
+    const observer = kind === 'node' ? nodes[self]?.name : undefined;
+    if (this.#described !== undefined) this.#events.add(changesBetween(this.#described, seen, observer));
+    // The first links and leaders of a start are not news.
+    this.#described = isStarting ? undefined : seen;
   }
 }
 

@@ -67,8 +67,42 @@ test('a first start, a restart and a partition are described as what they are (n
   await shows(page, '#legend', 'the leaders are unknown here');
   await shows(page, '#others', 'node 1, node 2');
   assert.equal(await page.locator('[data-label=leads]').allTextContents(), ['–', '–', '–']);
-  assert.not.match(await eventsOf(page), /lost (its|their) leader/);
+  await shows(page, '#events', 'node 1 is unreachable');
+  assert.not.match(await eventsOf(page), /lost (its|their) leader|node 1 is down/);
+
+  await stage.node(3).close();
+  await stage.start(3);
+  await page.goto(stage.url(3));
+  await shows(page, '#self', 'seen from node 3');
+  assert.is(await page.locator('#nodes tbody th', { hasText: 'unreachable' }).count(), 2);
+  assert.not.match(await page.innerText('main'), /\bdown\b/);
   stage.mesh.heal();
+});
+
+test('two voters that lose their link do not call each other down (needs Chromium)', async () => {
+  await using stage = await WatchedNodes.make({ isProxied: true });
+  const [one, two] = stage.members(1, 2);
+  const lists = [
+    [one, { ...two, port: stage.mesh.port(0, 1) }],
+    [one, two],
+  ];
+  await Promise.all(
+    lists.map(async (members, at) => (await stage.start(at + 1, { bootstrap: true, members })).ready()),
+  );
+  const page = await open(stage.url(1));
+  await shows(page, '#title', /^Serving$/);
+  stage.mesh.isolate(1, 2);
+  await shows(page, '#events', 'node 2 is unreachable');
+  await shows(page, '#text', 'check the network');
+  assert.not.match(await page.innerText('main'), /\bdown\b|start it/);
+  await page.setViewportSize({ width: 390, height: 720 });
+  assert.ok(await page.getByText('local disk write').isVisible());
+  assert.is(await page.evaluate('document.documentElement.scrollWidth'), 390);
+  stage.mesh.heal();
+  await shows(page, '#title', /^Serving$/);
+  for (let n = 0; n < 50; n++) await kv(stage.node(1)).put(`${n}`, 'value');
+  await page.locator('#moment[aria-valuetext$=" ms"]').waitFor();
+  assert.match(`${await page.getAttribute('#moment', 'aria-valuetext')}`, /p99 (\d+(\.\d\d?)? ms|–)$/);
 });
 
 test('the page follows a standby and a replacement, and a node that waits says so (needs Chromium)', async () => {
@@ -90,7 +124,7 @@ test('the page follows a standby and a replacement, and a node that waits says s
   assert.not.match(await eventsOf(page), /node 5.* (vote|down)/);
 
   await stage.node(2).close();
-  await shows(page, '#title', 'Serving without node 2');
+  await shows(page, '#events', 'node 2 is down');
   const replacing = stage.start(4, { join: true, members: stage.members(1, 3, 4) });
   await until(async () => (await fetch(stage.url(4)).then((reply) => reply.text(), String)).includes('to be added'));
   await stage.node(1).changeMembers(stage.members(1, 3, 4, 5), { standbys: [5] });
@@ -104,6 +138,8 @@ test('the page follows a standby and a replacement, and a node that waits says s
 
   await stage.node(3).changeMembers(stage.members(3, 4, 5));
   await shows(page, '#title', 'Removed');
+  await shows(page, '#text', 'has removed node 1. Stop it once');
+  await shows(page, '#events', 'node 1 was removed');
   await shows(page, '#proof', /^–$/);
   assert.is(await page.locator('#nodes [data-level=bad]').count(), 0);
   await shows(page, '#others', 'node 3, node 4, node 5');

@@ -95,8 +95,8 @@ more('each node shows the status that its peers reported', async () => {
     assert.ok(seen.nodes.every(({ behind, flushMs }) => behind !== null && flushMs !== null));
     await checkMetrics(first as string);
     await nodes[2]?.close();
-    const alone = await newsUntil(first as string, ({ title }) => title === 'Serving without node 3');
-    assert.is(alone.problems[0]?.what, 'node 3 is down');
+    const alone = await newsUntil(first as string, ({ problems }) => problems[0]?.what === 'node 3 is down');
+    assert.is(alone.title, 'Serving without node 3');
   } finally {
     await Promise.all(nodes.map((node) => node.close()));
   }

@@ -53,7 +53,8 @@ test('a lost link is reported once from either end, and only between members tha
   assert.equal(words(cut, whole), ['node 1 and node 2 are connected again']);
   const gone = { ...cut, nodes: [node({ unlinked: [1] }), node({ name: 'node 2', state: 'down' })] };
   assert.equal(words(whole, gone), ['node 2 is down']);
-  assert.equal(words(whole, { ...gone, isCutOff: true }), ['node 2 is unreachable']);
+  const apart = { ...gone, nodes: [gone.nodes[0], { ...gone.nodes[1], isUnreachable: true }] };
+  assert.equal([words(whole, apart), words(apart, gone)], [['node 2 is unreachable'], ['node 2 is down']]);
   const starting = { ...cut, nodes: [cut.nodes[0], { ...cut.nodes[1], isConnecting: true }] };
   assert.equal([words(whole, starting), words(starting, whole)], [[], []]);
   assert.equal(words(starting, cut), ['node 1 and node 2 lost their link']);

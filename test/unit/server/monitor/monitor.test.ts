@@ -96,14 +96,17 @@ test('without a majority, only a durable log promises that no write is lost', ()
     .nodes.map((node, index) => (index > 0 ? { ...node, state: 'down' as const } : node))
     .slice(0, 2);
   const { see } = watching();
-  assert.match(see(0, { nodes }).text, /no acknowledged write is lost/);
+  see(0);
+  assert.match(see(500, { nodes }).text, /no acknowledged write is lost/);
   assert.match(see(1000, { nodes, device: 'memory', durable: false }).text, /Stale reads still work\.$/);
 });
 
 test('each state records when it began', () => {
   const { see } = watching();
-  see(0);
-  const down = observation().nodes.map((node, index) => (index === 1 ? { ...node, state: 'down' as const } : node));
+  see(0, { nodes: observation().nodes.map((node) => ({ ...node, unlinked: [1] })) });
+  const down = observation().nodes.map((node, index) =>
+    index === 1 ? { ...node, state: 'down' as const } : { ...node, unlinked: [1] },
+  );
   assert.is(see(1000, { nodes: down }).since, START + 1000);
   const later = see(5000, { nodes: down });
   assert.is(later.since, START + 1000);
@@ -197,12 +200,97 @@ test('a node that is cut off or removed claims nothing about the leaders, and ke
   const nodes = rowsWith((index) => ({ url: `http://${index}/` }));
   see(0, { nodes });
   assert.is(see(1000, { nodes, leaders: '--2' }).events.at(-1)?.text, 'node 1 knows no leader for 2 shards');
-  const apart = see(2000, { leaders: '---', nodes: rowsWith((index) => (index > 0 ? ABSENT : {})) });
+  const alone = { leaders: '---', nodes: rowsWith((index) => (index > 0 ? ABSENT : {})) };
+  see(2000, alone);
+  const apart = see(7000, alone);
   assert.equal([apart.leaders, apart.nodes[1].url], ['???', 'http://1/']);
-  const { events, leaders } = see(3000);
+  const { events, leaders } = see(8000);
   assert.equal([leaders, events.filter(({ text }) => text.includes('leader')).length], ['012', 1]);
-  const removed = see(4000, { isRemoved: true, leaders: '---', nodes: rowsWith(() => ABSENT) });
+  const removed = see(9000, { isRemoved: true, leaders: '---', nodes: rowsWith(() => ABSENT) });
   assert.equal([removed.leaders, removed.nodes.map(({ state }) => state)], ['???', ['unknown', 'unknown', 'unknown']]);
+});
+
+/** Node 1 has no link to the nodes at these indices. `seenBy` lists the other rows that lack those links too. */
+function without(away: number[], seenBy: number[] = [], count = 3): Pick<Observation, 'nodes'> {
+  const rowOf = (index: number): Partial<Row> =>
+    away.includes(index) ? ABSENT : { unlinked: index === 0 || seenBy.includes(index) ? away : [] };
+  const [row] = observation().nodes;
+  return {
+    nodes: Array.from({ length: count }, (_, index) => ({ ...row, name: `node ${index + 1}`, ...rowOf(index) })),
+  };
+}
+
+const textsOf = ({ events }: ReturnType<Monitor['look']>): string[] => events.slice(1).map(({ text }) => text);
+
+test('a node that reaches only half of the voters calls no peer down', () => {
+  for (const [away, count] of [
+    [[1], 2],
+    [[2, 3], 4],
+  ] as [number[], number][]) {
+    const { see } = watching();
+    see(0, { ...without([], [], count), leaders: '0' });
+    see(1000, { ...without(away, [1], count), leaders: '-' });
+    const now = see(6000, { ...without(away, [1], count), leaders: '-' });
+    const expected = away.map((index) => `node ${index + 1} is unreachable`);
+    assert.equal(
+      [now.title, now.isCutOff, textsOf(now), now.problems.map(({ what }) => what)],
+      ['Not serving', true, expected, expected],
+    );
+    assert.is(now.events[1].at, START + 1000);
+    assert.match(now.text, 'check the network');
+    assert.not.match(JSON.stringify(now.problems), 'start it');
+  }
+});
+
+test('a node that starts while it is cut off calls no peer down', () => {
+  const { level, isCutOff, nodes } = watching().see(0, { ...without([1, 2]), leaders: '---' });
+  assert.equal(
+    [level, isCutOff, nodes.map(({ isUnreachable }) => isUnreachable)],
+    ['wait', true, [undefined, true, true]],
+  );
+});
+
+test('a member is down once a majority has lost its link to it', () => {
+  const { see } = watching();
+  see(0);
+  const [doubted, confirmed] = [see(1000, without([2])), see(2000, without([2], [1]))];
+  assert.equal([doubted.problems[0].what, textsOf(doubted)], ['node 3 is unreachable', []]);
+  assert.equal([confirmed.problems[0].what, textsOf(confirmed)], ['node 3 is down', ['node 3 is down']]);
+});
+
+test('a node that was paused records no event about its peers', () => {
+  for (const pauseMs of [6000, 60_000]) {
+    const { see } = watching();
+    see(0);
+    for (const [step, away] of [[1], [1, 2], [2]].entries()) see(pauseMs + 500 * step, without(away));
+    assert.equal(textsOf(see(pauseMs + 2000)), []);
+  }
+});
+
+test('a series of new leaders is one event, so that its cause stays in the list', () => {
+  const { see } = watching();
+  const leadersAfter = (moved: number): string => '1'.repeat(moved).padEnd(80, '0');
+  const seeAt = (at: number, leaders: string) => see(at, { ...without([2], [1]), leaders });
+  see(0, { leaders: leadersAfter(0) });
+  for (let moved = 1; moved <= 70; moved++) {
+    seeAt(1000 * moved, `${'1'.repeat(moved - 1)}-`.padEnd(80, '0'));
+    seeAt(1000 * moved + 500, leadersAfter(moved));
+  }
+  for (const at of [80_000, 90_000]) seeAt(at, leadersAfter(70));
+  assert.equal(textsOf(seeAt(91_000, leadersAfter(71))), [
+    'node 3 is down',
+    'node 1 knows no leader for 70 shards',
+    '70 shards have a new leader',
+    'shard 70 has a new leader',
+  ]);
+});
+
+test('a removed node names itself, and says when it may be stopped', () => {
+  const { see } = watching();
+  see(0);
+  const removed = { isRemoved: true, name: 'node 7' };
+  assert.match(see(1000, removed).text, /removed node 7\. Stop it once it logs "its data is no longer needed"/);
+  assert.equal(textsOf(see(2000, removed)), ['node 7 was removed']);
 });
 
 test('a new standby is joining until it has reported, or has failed to connect for ten seconds', () => {

@@ -135,6 +135,21 @@ test('a node that only this one cannot reach counts as up, once the others have 
   assert.is(nodes[0]?.isSeen(3), false);
 });
 
+test('the links of a peer that has just resumed count only once it has had time to notice a failure', () => {
+  const { clock, nodes, ask, down } = trio([1, 1, 1]);
+  down[0].add(2).add(3);
+  ask(0);
+  clock.ms = 6000;
+  down[0].delete(3);
+  nodes[0].onLink(2, 3);
+  for (; clock.ms <= 8500; clock.ms += 500) {
+    ask(0);
+    assert.is(nodes[0].isSeen(2), false, String(clock.ms));
+  }
+  ask(0);
+  assert.is(nodes[0].isSeen(2), true);
+});
+
 test('malformed reports and reports from other versions are read as far as possible', () => {
   const { nodes } = trio([1, 1, 1]);
   const odd = [{}, { log: '<b>', restarts: -1, flushMs: 'x', unlinked: ['a', null], monitorPort: 1e9 }];
