@@ -1,11 +1,11 @@
 /** Reads and writes cpu-seconds.tsv, the measured cost of each test file, and summarizes the CPU time of a run. */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Effort, effortOf, isQuick, type Scope } from './scopes.ts';
+import { type Effort, effortOf, isQuick, rotates, type Scope, SHARES } from './scopes.ts';
 
 const NAME = 'cpu-seconds.tsv';
 const HEADER = 'file\tshort effort\tlong effort';
-/** The assumed cost of a file that was never measured. */
+/** The assumed cost of a file that was never measured. It counts as quick, so every run has it. */
 const UNKNOWN_SECONDS = 1;
 const SLOWEST_SHOWN = 10;
 
@@ -22,6 +22,8 @@ export class CpuTable {
   readonly #folder: string;
   readonly #scope: Scope;
   readonly #rows = new Map<string, Row>();
+  /** The number of the share that has each rotating file. */
+  readonly #shares = new Map<string, number>();
 
   /** `folder` holds the table and the sources of the tests. */
   constructor(folder: string, scope: Scope) {
@@ -32,29 +34,42 @@ export class CpuTable {
       const [source, short, long] = line.split('\t');
       this.#rows.set(source, { short, long });
     }
+    const rotating = [...this.#rows.keys()].map(fileOf).filter((file) => this.rotates(file));
+    for (const [index, files] of balance(rotating, SHARES, (file) => this.secondsOf(file, 'ci')).entries())
+      for (const file of files) this.#shares.set(file, index + 1);
+  }
+
+  /** True if the file was measured at the effort that it has in CI. */
+  hasRecord(file: string): boolean {
+    return Number.isFinite(Number(this.#rows.get(sourceOf(file))?.[effortOf(file, 'ci')]));
+  }
+
+  secondsOf(file: string, scope = this.#scope): number {
+    const row = this.#rows.get(sourceOf(file));
+    const known = [row?.[effortOf(file, scope)], row?.short, row?.long].map(Number).find(Number.isFinite);
+    return known ?? UNKNOWN_SECONDS;
   }
 
   isQuick(file: string): boolean {
-    const seconds = Number(this.#rows.get(sourceOf(file))?.short);
-    return isQuick(file, Number.isFinite(seconds) ? seconds : undefined);
+    return isQuick(file, this.secondsOf(file, 'ci'));
   }
 
-  /** Orders the batches so that no slow one starts last, while the other CPUs have nothing left to do. */
-  #slowestFirst(batches: readonly string[][]): string[][] {
-    return batches.toSorted((a, b) => this.#total(b) - this.#total(a));
+  rotates(file: string): boolean {
+    return rotates(file, this.secondsOf(file, 'ci'));
+  }
+
+  /** The shares depend only on the table, so a share has the same files on every host. The first has the number 1. */
+  isInShare(file: string, share: number): boolean {
+    return (this.#shares.get(file) ?? share) === share;
   }
 
   /**
-   * Returns the batches of one part, slowest first. Each batch goes to the part that has the least work so far. The
-   * result depends only on the batches and the table, so the hosts that run the parts agree on it.
+   * Returns the batches of one part. The slowest is first, so that none starts when the other CPUs have nothing left to
+   * do. The result depends only on the batches and the table, so the hosts that run the parts agree on it.
    */
   select(batches: readonly string[][], { number, count }: Part): string[][] {
-    const loads = new Array<number>(Math.min(count, batches.length)).fill(0);
-    return this.#slowestFirst(batches).filter((files) => {
-      const lightest = loads.indexOf(Math.min(...loads));
-      loads[lightest] += this.#total(files);
-      return lightest === number - 1;
-    });
+    const total = (files: readonly string[]): number => files.reduce((sum, file) => sum + this.secondsOf(file), 0);
+    return balance(batches, count, total)[number - 1] ?? [];
   }
 
   /** Writes the table with these measurements. It keeps the others, unless their files are gone. */
@@ -69,19 +84,22 @@ export class CpuTable {
       .map(([source, { short, long }]) => `${source}\t${short}\t${long}\n`);
     writeFileSync(join(this.#folder, NAME), `${HEADER}\n${lines.sort().join('')}`);
   }
-
-  #total(files: readonly string[]): number {
-    return files.reduce((sum, file) => sum + this.#estimate(file), 0);
-  }
-
-  #estimate(file: string): number {
-    const row = this.#rows.get(sourceOf(file));
-    const known = [row?.[effortOf(file, this.#scope)], row?.short, row?.long].map(Number).find(Number.isFinite);
-    return known ?? UNKNOWN_SECONDS;
-  }
 }
 
 const sourceOf = (file: string): string => file.replace(/\.js$/, '.ts');
+const fileOf = (source: string): string => source.replace(/\.ts$/, '.js');
+
+/** Divides the items into at most `count` lists. From the costliest down, each goes to the list that costs least so far. */
+function balance<Item>(items: readonly Item[], count: number, costOf: (item: Item) => number): Item[][] {
+  const costs = new Array<number>(Math.min(count, items.length)).fill(0);
+  const lists = costs.map((): Item[] => []);
+  for (const item of items.toSorted((a, b) => costOf(b) - costOf(a))) {
+    const cheapest = costs.indexOf(Math.min(...costs));
+    costs[cheapest] += costOf(item);
+    lists[cheapest].push(item);
+  }
+  return lists;
+}
 
 /** Lists the CPU time of the slowest files, of each folder, and in total. */
 export function summarizeCpu(byFile: ReadonlyMap<string, number>): string {

@@ -16,7 +16,8 @@ import { fileURLToPath } from 'node:url';
 import { childEnvironment, childFlags } from './child-settings.ts';
 import { CpuTable, type Part, summarizeCpu } from './cpu-table.ts';
 import { EVENTS_FD, type RunEvent } from './run-files.ts';
-import { effortOf, hasSlowSuffix, isInScope, isLong, type Scope } from './scopes.ts';
+import { effortOf, hasSlowSuffix, isInScope, isLong, type Scope, SHARES } from './scopes.ts';
+import { turnOfCommit } from './sim/git-commit.ts';
 
 /** The longest allowed silence of a child, which reports after each test and each suite. */
 const SUITE_MS_MAX = 600_000;
@@ -26,7 +27,8 @@ const EXIT_MS_MAX = 20_000;
 const EFFORT = 'support/effort.js';
 /**
  * The files in these folders share a process per subfolder, and thus the loaded modules and V8's compiled code. Other
- * files get a process each, and so do the `*.long.test` files and those that are outside the budget of CI.
+ * files get a process each, and so do the `*.long.test` files and the rotating ones, whose
+ * results must not depend on the other files of their share.
  */
 const SHARING = [
   'property/',
@@ -54,9 +56,13 @@ interface Options {
   scope: Scope;
   /** Leaves out the quick files, which an earlier run has covered. */
   skipsQuick: boolean;
+  /** Of the rotating files, runs only those of this share. */
+  share: number | undefined;
   part: Part;
   /** Writes the CPU time of each file that passed to the committed table. */
   record: boolean;
+  /** Runs only the files that have no record in that table. */
+  onlyNew: boolean;
   /** The number of parallel processes. */
   jobs: number;
 }
@@ -85,12 +91,17 @@ async function main(): Promise<void> {
     failing: new Set(),
     failureOutput: [],
   };
+  if (files.length === 0 && options.onlyNew) {
+    table.record([]);
+    return console.log('every file has a record');
+  }
   if (files.length === 0) {
     console.log(`no test file under ${options.root} matches ${JSON.stringify(options.filters)}`);
     totals.failed++;
   }
-  const batches = table.select(batchesOf(files, options), options.part);
+  const batches = table.select(batchesOf(files, options, table), options.part);
   if (files.length > 0 && batches.length === 0) console.log('this part has no test file: use fewer parts');
+  showShare(options);
   const isAlone = options.jobs === 1 || batches.length === 1;
   const work = async (): Promise<void> => {
     for (let batch = batches.shift(); batch !== undefined; batch = batches.shift()) {
@@ -102,11 +113,17 @@ async function main(): Promise<void> {
   if (totals.cpuSeconds.size > SUMMARY_FILES_MIN) console.log(summarizeCpu(totals.cpuSeconds));
   if (options.record) table.record([...totals.cpuSeconds].filter(([file]) => !totals.failing.has(file)));
   showLeftOut(options, table, files.length);
+  showShare(options);
   process.stdout.write(Buffer.concat(totals.failureOutput));
   for (const file of totals.failing) console.log(`failed: ${file}`);
   const skipped = totals.skipped > 0 ? `, ${totals.skipped} skipped` : '';
   process.exitCode = totals.failed === 0 && totals.passed > 0 ? 0 : 1;
   console.log(`${totals.passed} passed, ${totals.failed} failed${skipped}`);
+}
+
+function showShare({ share }: Options): void {
+  if (share !== undefined)
+    console.log(`\nshare ${share} of ${SHARES} of the slow files; --share=${share} runs the same share again`);
 }
 
 function showLeftOut(options: Options, table: CpuTable, ran: number): void {
@@ -124,8 +141,10 @@ function parseArguments(args: string[]): Options {
     filters: [],
     scope: 'short',
     skipsQuick: false,
+    share: undefined,
     part: { number: 1, count: 1 },
     record: false,
+    onlyNew: false,
     // There are more jobs than CPUs, because many tests wait for disks or other processes.
     jobs: availableParallelism() + 2,
   };
@@ -134,22 +153,29 @@ function parseArguments(args: string[]): Options {
     else if (arg.startsWith('--suite-ms=')) options.suiteMs = Number(arg.slice('--suite-ms='.length));
     else if (/^--jobs=[1-9]\d*$/.test(arg)) options.jobs = Number(arg.slice('--jobs='.length));
     else if (arg.startsWith('--part=')) options.part = parsePart(arg.slice('--part='.length));
+    else if (arg.startsWith('--share=')) options.share = parseShare(arg.slice('--share='.length));
     else if (arg === '--record') options.record = true;
+    else if (arg === '--record-new') Object.assign(options, { record: true, onlyNew: true, scope: 'ci' });
     else if (arg === '--skip-quick') options.skipsQuick = true;
     else if (arg === '--quick') options.scope = 'quick';
     else if (arg === '--short') options.scope = 'short';
     else if (arg === '--ci') options.scope = 'ci';
-    else if (arg === '--ci-full') options.scope = 'ci-full';
     else if (arg === '--long') options.scope = 'long';
     else if (arg === '--all') options.scope = 'all';
     else if (arg === '--release') options.scope = 'release';
     else if (arg.startsWith('--'))
       throw new Error(
-        `unknown flag ${arg}: use --quick, --short, --ci, --ci-full, --long, --all, --release, --skip-quick, --part=I/N, --record, --root=DIR, --suite-ms=N, --jobs=N or parts of paths`,
+        `unknown flag ${arg}: use --quick, --short, --ci, --long, --all, --release, --skip-quick, --share=N, --part=I/N, --record, --record-new, --root=DIR, --suite-ms=N, --jobs=N or parts of paths`,
       );
     else options.filters.push(arg);
   }
   return options;
+}
+
+function parseShare(text: string): number {
+  const share = text === 'commit' ? turnOfCommit(SHARES) + 1 : Number(text);
+  if (Number.isInteger(share) && share >= 1 && share <= SHARES) return share;
+  throw new Error(`invalid --share: expected a number from 1 to ${SHARES}, or commit, got '${text}'`);
 }
 
 function parsePart(text: string): Part {
@@ -159,7 +185,7 @@ function parsePart(text: string): Part {
 }
 
 /** Returns the selected files as paths below the root. */
-function findFiles({ root, filters, scope, skipsQuick }: Options, table: CpuTable): string[] {
+function findFiles({ root, filters, scope, skipsQuick, share, onlyNew }: Options, table: CpuTable): string[] {
   const isIncluded = (path: string): boolean => (scope === 'quick' ? table.isQuick(path) : isInScope(path, scope));
   const hasMore = (path: string): boolean => isLong(path) || readFileSync(join(root, path), 'utf8').includes(EFFORT);
   // A part that ends with a slash names a folder, whose slower files run only if the scope has them.
@@ -173,17 +199,19 @@ function findFiles({ root, filters, scope, skipsQuick }: Options, table: CpuTabl
     .filter(isSelected)
     .filter((path) => scope !== 'long' || hasMore(path))
     .filter((path) => !(skipsQuick && table.isQuick(path)))
+    .filter((path) => share === undefined || table.isInShare(path, share))
+    .filter((path) => !(onlyNew && table.hasRecord(path)))
     .sort();
 }
 
 /** Splits the files into one batch per child. All files of a batch have the same effort and flags. */
-function batchesOf(files: readonly string[], { scope }: Options): string[][] {
+function batchesOf(files: readonly string[], { scope }: Options, table: CpuTable): string[][] {
   const batches: string[][] = [];
   const open = new Map<string, string[]>();
   for (const file of files) {
     const [folder, subfolder] = dirname(file).split('/');
     const effort = effortOf(file, scope);
-    const isShared = SHARING.some((prefix) => file.startsWith(prefix)) && !hasSlowSuffix(file) && isInScope(file, 'ci');
+    const isShared = SHARING.some((prefix) => file.startsWith(prefix)) && !hasSlowSuffix(file) && !table.rotates(file);
     const key = isShared ? `${folder}/${subfolder} ${effort} ${childFlags(file)}` : file;
     let batch = open.get(key);
     if (batch === undefined || (effort === 'long' && batch.length === FILES_PER_LONG_BATCH)) {

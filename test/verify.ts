@@ -2,7 +2,6 @@
 import { spawnSync } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
-import { LONG_STORIES } from './long-stories.ts';
 
 interface Check {
   summary: string;
@@ -37,12 +36,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
   },
   cores: {
     summary: 'runs the integration tests, including the tutorial, with 16 cores reported',
-    command: [
-      'run.js',
-      `--jobs=${availableParallelism()}`,
-      'integration/',
-      ...LONG_STORIES.filter((path) => path.startsWith('integration/')),
-    ],
+    command: ['run.js', `--jobs=${availableParallelism()}`, 'integration/'],
     env: { NODE_OPTIONS: `--import=${new URL('support/many-cores.js', import.meta.url)}` },
   },
   endurance: {

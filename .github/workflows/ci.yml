@@ -36,4 +36,4 @@ jobs:
         with:
           node-version: 26
       - run: npm ci
-      - run: npm test -- --short
+      - run: npm test -- --short --share=commit

@@ -1,12 +1,13 @@
 /**
- * Decides whether CI detects a mutation: a test that CI runs must fail or hang with it, at the effort that it has in CI,
+ * Decides whether CI detects a mutation: a test of any share of CI must fail or hang with it, at the effort that it has in CI,
  * and the same test must pass without it.
  */
 import { execFile } from 'node:child_process';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, sep } from 'node:path';
 import { childFlags } from '../child-settings.ts';
-import { effortOf, hasSlowSuffix, isInScope, isLong } from '../scopes.ts';
+import { CpuTable } from '../cpu-table.ts';
+import { effortOf, isInScope } from '../scopes.ts';
 import { type Mutation, SIM } from './mutation.ts';
 import { type Outcome, type Program, trial } from './trial.ts';
 
@@ -34,6 +35,7 @@ export class Judge {
   private readonly patienceMs: number;
   private readonly usesSearches: boolean;
   private readonly files: readonly string[];
+  private readonly costs: CpuTable;
   /** The furthest trial of each file without a mutation. */
   private readonly originals = new Map<string, { tests: number; outcome: Promise<Outcome> }>();
 
@@ -45,6 +47,7 @@ export class Judge {
     this.usesSearches = usesSearches;
     this.root = root;
     this.patienceMs = patienceMs;
+    this.costs = new CpuTable(join(root, 'test'), usesSearches ? 'all' : 'ci');
     this.files = readdirSync(join(root, 'dist', 'test'), { recursive: true, encoding: 'utf8' })
       .filter((file) => file.endsWith('.test.js'))
       .map((file) => file.replaceAll(sep, '/'))
@@ -83,12 +86,12 @@ export class Judge {
     return { kind: 'survived' };
   }
 
-  /** Returns the test files that the mutation names: the changed file's own test first, and slow kinds last. */
+  /** Returns the test files that the mutation names: the changed file's own test first, and slow ones last. */
   private killersOf({ file, killers, searches = [] }: Mutation): string[] {
     const own = file.replace(/^src/, 'unit').replace(/\.js$/, '.test.js');
     const rank = (killer: string): number => {
       const cheap = CHEAP.findIndex((folder) => killer.startsWith(folder));
-      return killer === own ? -1 : cheap >= 0 ? cheap : CHEAP.length + Number(isLong(killer) || hasSlowSuffix(killer));
+      return killer === own ? -1 : cheap >= 0 ? cheap : CHEAP.length + this.costs.secondsOf(killer);
     };
     const filesOf = (part: string): string[] => this.files.filter((one) => one.includes(part));
     const named = this.usesSearches

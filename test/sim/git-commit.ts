@@ -22,3 +22,7 @@ export function seedOfCommit(commit = gitCommit()): number {
   const digits = Number.parseInt(commit.slice(0, 7), 16);
   return Number.isNaN(digits) ? Math.floor(Date.now() / 1000) % SEED_SPAN : 1000 * (digits % (SEED_SPAN / 1000));
 }
+
+/** Derives a number below `count` from the commit, in the same way. */
+export const turnOfCommit = (count: number, commit = gitCommit()): number =>
+  Math.floor(seedOfCommit(commit) / 1000) % count;

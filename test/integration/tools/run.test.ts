@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { LONG_IN_CI, LONG_STORIES, NOT_IN_CI } from '../../long-stories.ts';
+import { LONG_IN_CI, SHARES } from '../../scopes.ts';
 
 const PROGRAM = fileURLToPath(new URL('../../run.js', import.meta.url));
 const HEAD = `import { suite } from ${JSON.stringify(import.meta.resolve('uvu'))};\nconst s = suite('fixture');\n`;
@@ -110,12 +110,7 @@ test('--quick runs the cheap and the new short files, and --ci --skip-quick runs
 
 test('the parts of a run have each file once, and are balanced by the table', ({ root }) => {
   const built = join(root, 'dist', 'test');
-  const costs = Object.entries({ a: 3, b: 3, c: 9, d: 2 });
-  const fixtures = Object.fromEntries([
-    ...costs.map(([name]) => [`${name}.test.js`, PASSING]),
-    ...costs.map(([name]) => [`../../test/${name}.test.ts`, '']),
-    ['../../test/cpu-seconds.tsv', `file\n${costs.map(([name, cost]) => `${name}.test.ts\t${cost}\t-\n`).join('')}`],
-  ]);
+  const fixtures = withCosts({ a: 3, b: 3, c: 9, d: 2 });
   const ran = (part: string) => run(built, fixtures, '--jobs=1', `--part=${part}`).output.match(/\w(?=\.test\.js)/g);
   assert.equal([ran('1/2'), ran('2/2')], [['c'], ['a', 'b', 'd']]);
   const empty = run(built, {}, '--part=5/5');
@@ -137,31 +132,53 @@ test('arguments filter by part of the path; long files run only when named', ({ 
   assert.is(run(root, fixtures, 'one', 'three').last, '2 passed, 0 failed');
 });
 
-test('the listed long stories run like long files', ({ root }) => {
-  assert.is(run(root, { 'one.test.js': PASSING, [LONG_STORIES[0]]: PASSING }).last, '1 passed, 0 failed');
-  assert.match(run(root, {}, '--long').output, LONG_STORIES[0]);
-  assert.is(run(root, {}, '--all').last, '2 passed, 0 failed');
+/** Returns passing files with their sources and a table, for a root in `dist/test`. A cost of undefined leaves the row out. */
+function withCosts(costs: Record<string, number | undefined>): Record<string, string> {
+  const rows = Object.entries(costs).map(([name, cost]) => (cost === undefined ? '' : `${name}.test.ts\t${cost}\t-\n`));
+  return Object.fromEntries([
+    ...Object.keys(costs).flatMap((name) => [
+      [`${name}.test.js`, PASSING],
+      [`../../test/${name}.test.ts`, ''],
+    ]),
+    ['../../test/cpu-seconds.tsv', `file\n${rows.join('')}`],
+  ]);
+}
+
+test('a share has its slow files and all others, and says how to run it again', ({ root }) => {
+  const built = join(root, 'dist', 'test');
+  const fixtures = withCosts({ 'api/a': 50, b: 2.9, c: undefined, 'd.long': 9, e: 3 });
+  const ran = (output: string) =>
+    output
+      .match(/\b\w(?=(\.long)?\.test\.js)/g)
+      ?.sort()
+      .join('');
+  const share = (text: string) => run(built, fixtures, '--ci', `--share=${text}`).output;
+  assert.equal(['1', '2', '3'].map(share).map(ran), ['abcd', 'abce', 'abc']);
+  const chosen = share('commit');
+  const [, again] = /--share=(\d) runs the same share again\n\d passed/.exec(chosen) ?? [];
+  assert.is(ran(share(again)), ran(chosen));
+  for (const text of ['0', `${SHARES + 1}`, '1.5', '']) assert.match(share(text), `or commit, got '${text}'`);
 });
 
-test('--ci leaves out the listed long files, and gives long effort only to the listed files', ({ root }) => {
+test('--record-new measures only the files without a record, and drops the rows of deleted files', ({ root }) => {
+  const [table, built] = [join(root, 'test', 'cpu-seconds.tsv'), join(root, 'dist', 'test')];
+  const fixtures = withCosts({ a: 500, b: 7, 'c.long': undefined, 'd.release': undefined });
+  assert.is(run(built, fixtures, '--record-new').last, '1 passed, 0 failed');
+  rmSync(join(root, 'test', 'b.test.ts'));
+  assert.is(run(built, {}, '--record-new').status, 0);
+  assert.match(readFileSync(table, 'utf8'), /^file.*\na\.test\.ts\t500\t-\nc\.long\.test\.ts\t\d+\.\d\t-\n$/);
+});
+
+test('--ci runs the short and the long files, and gives long effort only to the listed files', ({ root }) => {
   const expects = (effort: string): string =>
     `${HEAD}s('t', () => { if (process.env.TEST_EFFORT !== '${effort}') throw new Error('effort'); });\ns.run();\n`;
   const fixtures = {
     'property/short.test.js': expects(''),
     'new.long.test.js': expects(''),
     'own.release.test.js': 'throw 1',
-    [NOT_IN_CI[0]]: 'throw 1',
     ...Object.fromEntries(LONG_IN_CI.map((path) => [path, expects('long')])),
   };
   assert.is(run(root, fixtures, '--ci').last, `${2 + LONG_IN_CI.length} passed, 0 failed`);
-});
-
-test('--ci-full adds the files that --ci leaves out, with short effort', ({ root }) => {
-  const fixtures = {
-    [NOT_IN_CI[0]]: `if (process.env.TEST_EFFORT) throw 1;\n${PASSING}`,
-    'own.release.test.js': 'throw 1',
-  };
-  assert.is(run(root, fixtures, '--ci-full').last, '1 passed, 0 failed');
 });
 
 test('a folder selects only its files of the scope', ({ root }) => {
