@@ -5,7 +5,6 @@
  * Replicas must agree, so a package is known only by its name. Its path depends on the node's system, its package manager
  * and the place of the installation. For the same reason, the other machines of a thread play no part.
  */
-import type { AnyDefinition } from '../definition/machine-definition.ts';
 import { originOf } from './origin.ts';
 
 const APPLICATION = '';
@@ -23,14 +22,13 @@ export function packageOf(script: string): string {
 /** Synod's own frames look like the application's where it is linked, so they must where it is installed too. */
 const ALWAYS_OWN: ReadonlySet<string> = new Set([APPLICATION, packageOf(import.meta.url)]);
 
-const ownPackages = new WeakMap<AnyDefinition, ReadonlySet<string>>();
+const ownPackages = new WeakMap<object, ReadonlySet<string>>();
 
-export const ownPackagesOf = (definition: AnyDefinition): ReadonlySet<string> =>
-  ownPackages.get(definition) ?? ALWAYS_OWN;
+export const ownPackagesOf = (definition: object): ReadonlySet<string> => ownPackages.get(definition) ?? ALWAYS_OWN;
 
 /** Adds the packages that have defined `machine` and `kinds` to the machine's own code, and returns the machine. */
 export function noteOwnCode<Machine extends { definition: unknown }>(machine: Machine, kinds: unknown[] = []): Machine {
-  const definition = machine.definition as AnyDefinition;
+  const definition = machine.definition as object;
   const scripts = [machine, ...kinds].map(originOf).flatMap((origin) => [origin?.caller ?? '', origin?.script ?? '']);
   const packages = new Set(scripts.map(packageOf));
   // It calls `defineMachine` if that is passed as a callback.

@@ -13,7 +13,6 @@
  */
 import { type CallSiteObject, getCallSites } from 'node:util';
 import { OWN_PROMISES_FROM } from '../../base/rules.ts';
-import type { AnyDefinition } from '../definition/machine-definition.ts';
 import { withStacks } from './mistakes.ts';
 import { ownPackagesOf, packageOf } from './own-code.ts';
 import { isFollower } from './promise-chains.ts';
@@ -58,7 +57,7 @@ export class OwnPromises {
   #mistakes: TypeError[] | undefined = undefined;
 
   /** Under earlier rules, `warn` receives each place that would fail a call, once. */
-  constructor(definition: AnyDefinition, warn: (mistake: TypeError) => void) {
+  constructor(definition: object, warn: (mistake: TypeError) => void) {
     this.#packages = ownPackagesOf(definition);
     this.#warn = warn;
   }

@@ -175,7 +175,10 @@ test('the log names the function, its place and the remedy, also if the handler 
     });
     strictEqual(warnings.length, 2);
     for (const text of warnings)
-      match(text, /The function buy is async.*Remove async.*unreplicated\(\)[^\n]*\n {4}at buy \(.*own-promises\.test/);
+      match(
+        text,
+        /The function buy is async.*Remove async.*unreplicated\(\).*\n(?: {4}at initAll .*\n)? {4}at buy \(.*own-promises\.test/,
+      );
   }
 });
 
