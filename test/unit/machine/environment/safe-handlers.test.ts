@@ -155,6 +155,7 @@ const RANDOM_CALLS: Work[] = [
   () => crypto.randomBytes(4, () => {}),
   () => crypto.randomFill(new Uint8Array(4), () => {}),
   () => crypto.randomInt(6),
+  () => void promisify(crypto.randomBytes)(4),
   () => crypto.generateKeySync('hmac', { length: 64 }),
   () => crypto.generateKeyPairSync('ed25519'),
   () => crypto.generatePrimeSync(16),
@@ -171,24 +172,12 @@ test('the random functions of crypto throw in a command, but not in a query, in 
       replica.read('k');
       replicaOf((state, context) => unreplicated(() => work(state, context))).propose('k', 0);
     });
+    // These are the rules of 0.13, under which a promise of the handler is announced first.
+    if (String(call).includes('promisify')) assert.match(String(warnings.shift()), /a promise will fail its call/);
     assert.is(warnings.length, 1);
     assert.match(warnings[0], /cannot be used in a handler/);
     assert.match(onWorker(() => replicaOf(work, RULES_08).propose('k', 0))[0], /The machine called/);
   }
-});
-
-test('a promisified one throws in a command too, and a query needs unreplicated for its promise', () => {
-  const work: Work = () => void promisify(crypto.randomBytes)(4);
-  const warnings = onWorker(() => {
-    const replica = replicaOf(work);
-    for (const call of [() => replica.propose('k', 0), () => replica.read('k')])
-      assert.is(errorOf(call).code, 'ERR_SYNOD_MACHINE_BUG');
-    const wrapped = replicaOf((state, context) => unreplicated(() => work(state, context)));
-    wrapped.propose('k', 0);
-    wrapped.read('k');
-  });
-  assert.match(warnings.join(), /cannot be used in a handler/);
-  assert.match(onWorker(() => replicaOf(work, RULES_08).propose('k', 0))[0], /The machine called/);
 });
 
 /** Returns a source of ids that calls `crypto` only when its pool is used up, and does not expect that to throw. */
