@@ -10,7 +10,7 @@ import type { CallOptions } from '../../api/options.ts';
 import type { Store } from '../types.ts';
 import type { Timetable } from './periods.ts';
 
-/** The key of the list. 0.13 neither reads nor writes it. */
+/** The key of the list. Data of 0.13 lacks it. */
 const KEY = 'timetables';
 /** Each process renews its entry at least once a minute, unless it is the only one. */
 const ABANDONED_MS = 180_000;
