@@ -2,6 +2,7 @@
 import * as fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { LATEST_RULES } from '../../src/base/rules.ts';
 import { FreeExtents } from '../../src/machine/kv/free-extents.ts';
 import { createMarks, FreeMap } from '../../src/machine/kv/free-map.ts';
 import { KvMachine } from '../../src/machine/kv/machine.ts';
@@ -104,7 +105,7 @@ test('W26, W27: a restore leaves all its values or none, however often and in wh
       const bodies = beginRestore(machine, values);
       for (const body of [...early.map((n) => bodies[n % bodies.length]), ...bodies])
         restores.load(restoreOf(machine), body, 1);
-      if (end === 'switch') assert.equal([...restores.switchTo(restoreOf(machine), 1, 1)], []);
+      if (end === 'switch') assert.equal([...restores.switchTo(restoreOf(machine), 1, 1, LATEST_RULES)], []);
       if (end === 'cancel') restores.discard(restoreOf(machine));
       for (let step = 0; step < 2; step++) restores.advance(1 + LOADING_KEPT_MS);
       assert.equal([restores.count, machine.storeKeys()], [0, end === 'switch' ? values.length : 0]);
