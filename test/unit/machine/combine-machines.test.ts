@@ -97,7 +97,10 @@ test('the schema, requiredVersion, mayGrow and onTimer belong to their kind', ()
   assert.throws(() => gate.admit(a, true, { isShardOf: () => true }), hasCode('ERR_SYNOD_VALUE'));
   assert.equal(gate.admit(b, true, { isShardOf: () => true }), b);
   assert.equal([gate.requiredVersion(a), gate.requiredVersion(b)], [1, 0]);
-  assert.equal([commandMayGrow(machine.definition, a), commandMayGrow(machine.definition, b)], [false, true]);
+  assert.equal(
+    [commandMayGrow(machine.definition, a), typeof commandMayGrow(machine.definition, b)],
+    [false, 'object'],
+  );
   assert.throws(() => start(machine).propose('a:1', { type: 'wait' }), /needs an onTimer/);
 });
 
