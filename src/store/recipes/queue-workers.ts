@@ -417,8 +417,9 @@ export class QueueWorkers<Job> {
       if (error !== undefined) await this.#recordFailure(claim, error);
       else if (!(await this.#record(claim, this.#removal(claim)))) {
         const text = `The job ${show(id)} finished after its claim had expired, so this attempt counts as failed.`;
+        const restored = 'That is expected if its partition has been restored.';
         const remedy = `If jobs block the thread, raise ttlMs (${this.#ttlMs}) or lower concurrency.`;
-        this.#settings.report(new SynodError('ERR_SYNOD_LOST', `${text} ${remedy}`), { id, attempt });
+        this.#settings.report(new SynodError('ERR_SYNOD_LOST', `${text} ${restored} ${remedy}`), { id, attempt });
       }
     } catch {
       // Ignore the failure to record the job's outcome. Either the command was applied after all, or the job runs again

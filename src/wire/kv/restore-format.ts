@@ -26,7 +26,7 @@ export const STEP_BEGIN = 1;
 export const STEP_LOAD = 2;
 export const STEP_SWITCH = 3;
 export const STEP_CANCEL = 4;
-/** The body of a switch that replaces the partition's jobs too. A caller of 0.14 sends no jobs, so its switch leaves them. */
+/** The body of a switch that replaces the partition's jobs too. A caller that began under earlier rules has sent none. */
 export const WITH_JOBS = Uint8Array.of(1);
 /** An outcome beside those of message-commands, where ABSENT means that the restore has been ended. */
 export const OTHER_VERSION = MALFORMED + 1;
