@@ -31,7 +31,7 @@ export const FULL_STATE_MUTATIONS: readonly Mutation[] = [
   ]),
   mutation(CALLS, 'trials.waitingBytes >= CROWDED_BYTES', 'false', 'a flood is unbounded', NODE),
   mutation(CALLS, ' && trials.refused.has(growth.handler)', '', 'a flood starves the deletes', NODE),
-  mutation(CALLS, 'this.#ports.rulesIn(shard) < GROWTH_BY_EFFECT_FROM', 'false', 'a trial precedes its rules', NODE),
+  mutation(CALLS, '!this.#ports.takesTrials(shard)', 'false', 'a trial precedes its rules', NODE),
   mutation('coordinator/calls/forgery', 'bytes[at] === KV_TRIAL', 'false', 'a caller evades the gate', NODE),
   mutation('coordinator/state-capacity', 'isPlain && !isTelling', 'false', "a shard's limit caps a plain state", LIMIT),
   mutation(

@@ -12,7 +12,6 @@
 import { BYTES_RECEIVER, newPromise, type Receiver, takeResolve } from '../../api/calls.ts';
 import type { CallOptions } from '../../api/options.ts';
 import type { SynodError } from '../../base/errors.ts';
-import { GROWTH_BY_EFFECT_FROM } from '../../base/rules.ts';
 import { LANE_READS, LANE_WRITES } from '../../rings/layout.ts';
 import { isRepetition, lookupOf } from '../../wire/kv/id-lookup.ts';
 import { encodeTrial, FULL, OVERDRAWN, TRIAL_PREFIX_BYTES } from '../../wire/kv/trial.ts';
@@ -28,7 +27,7 @@ export interface FullStatePorts {
   router: Pick<Router, 'mayGrow' | 'isOverdrawn'>;
   tracer: Pick<CallTracer, 'send'>;
   isKvBeside: boolean;
-  rulesIn(shard: number): number;
+  takesTrials(shard: number): boolean;
   /** It throws if the lane cannot be opened. */
   laneOf(kind: number, shard: number): Proposals;
 }
@@ -108,7 +107,7 @@ export class FullStateCalls {
 
   #wrap(proposals: Proposals, command: Uint8Array, refusal: SynodError): Uint8Array | undefined {
     const { shard, lane } = proposals;
-    if (this.#ports.rulesIn(shard) < GROWTH_BY_EFFECT_FROM) return undefined;
+    if (!this.#ports.takesTrials(shard)) return undefined;
     if (TRIAL_PREFIX_BYTES + command.length > lane.payloadBytesMax) return undefined;
     proposals.trialRefusal = refusal;
     return encodeTrial(command, this.#ports.router.isOverdrawn(shard) ? OVERDRAWN : FULL);

@@ -45,7 +45,7 @@ function open(rules = GROWTH_BY_EFFECT_FROM, growth = mayGrow) {
     router: { mayGrow: growth, isOverdrawn: () => false },
     tracer: new CallTracer(true),
     isKvBeside: true,
-    rulesIn: () => rules,
+    takesTrials: () => rules >= GROWTH_BY_EFFECT_FROM,
     laneOf: (kind) => laneTo(kind === LANE_WRITES ? logged : read),
   });
   const receiver: Receiver<unknown> = {
