@@ -104,14 +104,15 @@ async function write(): Promise<void> {
   await kv(handle).increment('count', 1, { id: 'after' });
   await fillQueue(handle);
   for (const key of CUSTOMERS) await handle.propose(key, { euros: 2, timer: 'late', afterMs: 3000 }, { id: 'after' });
+  // From 0.14 on, timers count downtime, so this one may fire after the stop for a resharding.
+  for (const other of second)
+    for (const key of CUSTOMERS) equal((await other.read(key, null)).fired.length, 1, 'the late timer is pending');
   if (form === 'resharded') {
     await Promise.all(second.map((other) => other.close()));
     storeSwitch(directory);
     second = await open(2, { shards: NEW_SHARDS, reshard: true });
     for (const key of CUSTOMERS) await kv(second[0]).put(key, 'resharded');
   }
-  for (const other of second)
-    for (const key of CUSTOMERS) equal((await other.read(key, null)).fired.length, 1, 'the late timer is pending');
   if (end === 'killed') process.kill(process.pid, 'SIGKILL');
   await Promise.all(second.map((other) => other.close()));
 }

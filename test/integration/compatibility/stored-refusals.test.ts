@@ -21,7 +21,7 @@ const more = effort(test.skip, test);
 
 function unpack({ root }: MachineModules, commit: string) {
   unpackFixture(`refusals-${commit}.br`, root);
-  return { machine: writeAuctions(root, ENTRY), shards: 2, timeoutMs: 120_000, spinUs: 0 };
+  return { machine: writeAuctions(root, ENTRY, commit === RELEASE_14), shards: 2, timeoutMs: 120_000, spinUs: 0 };
 }
 
 /** A bid that was applied again would be refused with the latest price. */
