@@ -8,7 +8,7 @@ const DROPS = 'machine/kv/dropped-partitions';
 const UNIT = ['unit/machine/kv/id-log'];
 const MODEL = ['property/ids'];
 const EARLY_BUILD = ['property/reshard-changes'];
-const UPGRADE = ['sim/nodes/handlers/new-level'];
+const UPGRADE = ['compatibility/stored-scenes.test'];
 
 const mutation = (file: string, find: string, replace: string, why: string, killers = UNIT): Mutation =>
   m(file, find, replace, `log of ids: ${why}`, killers);

@@ -146,19 +146,18 @@ export function defineHabits(synod: Package, form: Form, version = 1): Any {
   return defineMachine({ ...identity, ...kind, ...(form === 'structured' && { codec: structured }) });
 }
 
-/** A command, with the code of its error or else 'ok', under the rules of 0.13 and under those of 0.14. */
-export type Habit = [command: object, before: string, after: string];
+/** A command, with the code of its error or else 'ok', under the latest rules. */
+type Outcome = [command: object, code: string];
 
-const [REJECTED, BUG] = ['ERR_SYNOD_REJECTED', 'ERR_SYNOD_MACHINE_BUG'];
-const accepted = (command: object): Habit => [command, 'ok', 'ok'];
+const BUG = 'ERR_SYNOD_MACHINE_BUG';
+const accepted = (command: object): Outcome => [command, 'ok'];
 
-/** Returns cheap commands for a load. They go to the first of `keysOf`, and their messages reach the second. */
-export function habitsOf(form: Form): Habit[] {
+/** Returns a cheap command for each habit. */
+export function outcomesOf(form: Form): Outcome[] {
   const always = [{ type: 'count' }, { type: 'hold', afterMs: 700, ttlMs: 900 }, { type: 'probe', names: ['hold'] }];
-  if (form === 'plain')
-    return [...always.map(accepted), [{ type: 'datedReply' }, 'ERR_SYNOD_VALUE', 'ERR_SYNOD_REPLY_EVICTED']];
-  const failures = Object.keys(THROWERS).flatMap((how): Habit[] => [
-    [{ type: 'fail', how }, REJECTED, how === 'caught' ? 'ok' : BUG],
+  if (form === 'plain') return [...always.map(accepted), [{ type: 'datedReply' }, 'ERR_SYNOD_REPLY_EVICTED']];
+  const failures = Object.keys(THROWERS).flatMap((how): Outcome[] => [
+    [{ type: 'fail', how }, BUG],
     accepted({ type: 'failLater', how, name: how }),
     accepted({ type: 'tell', to: 'bob', message: { type: 'failing', how } }),
   ]);
@@ -168,11 +167,8 @@ export function habitsOf(form: Form): Habit[] {
     { type: 'enqueue', queue: 'mails', job: 1, delayMs: 500 },
     { type: 'localTime' },
   ];
-  const lostData: Habit = [{ type: 'functionData' }, form === 'structured' ? REJECTED : BUG, BUG];
-  return [...[...always, ...others].map(accepted), ...failures, lostData];
+  return [...[...always, ...others].map(accepted), ...failures, [{ type: 'functionData' }, BUG]];
 }
-
-export const keysOf = (form: Form): string[] => (form === 'partitioned' ? ['{acme}ann', '{acme}bob'] : ['ann', 'bob']);
 
 /** Writes a module whose machine imports the package at the URL `entry`, and returns its path. */
 export function writeHabits(folder: string, entry: string, form: Form): string {

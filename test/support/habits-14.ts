@@ -144,14 +144,14 @@ const INDEXES = {
 
 const listAll = (state: Any): unknown => Object.fromEntries([...state.list()].map(({ key, value }) => [key, value]));
 
-/** It has no version, and survives only the promises that do not fail a call. */
-function definePlain(synod: Package): Any {
+/** It survives only the promises that do not fail a call. */
+function definePlain(synod: Package, version: number | undefined): Any {
   const storeOf = ({ values }: Any): Any => ({
     get: (name: string) => values.get(name),
     put: (name: string, value: unknown) => void values.set(name, value),
   });
   return (synod as Any).defineMachine({
-    ...{ name: 'habits', codec: synod.structured, init: () => ({ values: new Map() }) },
+    ...{ name: 'habits', version, codec: synod.structured, init: () => ({ values: new Map() }) },
     apply: {
       count: (state: Any) => COMMON.count(storeOf(state)),
       promise: (state: Any, command: Any) => promising(synod)(storeOf(state), command),
@@ -163,11 +163,14 @@ function definePlain(synod: Package): Any {
   });
 }
 
-/** The keys that begin with `any:` have a single function as `apply`, which takes every result. */
-export function defineHabits(synod: Package, form: Form): Any {
-  if (form === 'plain') return definePlain(synod);
+/**
+ * The keys that begin with `any:` have a single function as `apply`, which takes every result. By default, a plain state has
+ * no version, and the other forms have the first.
+ */
+export function defineHabits(synod: Package, form: Form, version?: number): Any {
+  if (form === 'plain') return definePlain(synod, version);
   const { defineMachine, combineMachines, structured } = synod as Any;
-  const identity = { name: 'habits', version: 1 };
+  const identity = { name: 'habits', version: version ?? 1 };
   const kind = { state: 'store', apply: commandsOf(synod), ...receiversOf(synod), indexes: INDEXES, query: listAll };
   if (form === 'structured') return defineMachine({ ...identity, ...kind, codec: structured });
   const any = defineMachine({

@@ -1,14 +1,14 @@
 /**
- * Beside 0.13, a command must raise a shard's store, and the leader must log its calendar before a key gets a date. Here
- * each kind of caller, at a node of each release, makes the first write to a shard that has just got a leader of each release.
- * A watch that began on the unused shard must see the write, and a deletion that a raw command makes at a node of 0.13.
+ * No caller prepares a shard's store, so the rules and the calendar must precede its first command. Here each kind of caller,
+ * at a node of each release, makes the first write to a shard that has just got a leader of each release. A watch that began
+ * on the unused shard must see the write, and a deletion that a raw command makes at an earlier node.
  *
- *   three of 0.13 ─▶ upgrade 1 and 2 ─▶ first writes ─▶ 2 returns ─▶ compare ─▶ upgrade all ─▶ first writes ─▶ compare
+ *   three earlier nodes ─▶ upgrade 1 and 2 ─▶ first writes ─▶ 2 returns ─▶ compare ─▶ upgrade all ─▶ first writes ─▶ compare
  */
 import { deepEqual, equal, ok } from 'node:assert/strict';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { LATEST_STORE_FROM } from '../../../src/base/rules.ts';
+import { LATEST_LEVEL } from '../../../src/base/rules.ts';
 import { HttpClient } from '../../../src/client/http-client.ts';
 import { kv, type SynodError } from '../../../src/index.ts';
 import { readInfo } from '../../../src/wire/kv/decode.ts';
@@ -83,7 +83,7 @@ class MixedNodes implements AsyncDisposable {
     await callEncoded(client, '/propose', { key, shards: SHARDS }, this.#marked(command)).finally(() => client.close());
   }
 
-  /** Asks one replica, without anything that could raise its store. */
+  /** Asks one replica. */
   async inspect(id: number, shard: number, query: Uint8Array): Promise<Uint8Array> {
     return (await this.nodes.get(id).inspect(shard, this.#marked(query))).reply;
   }
@@ -176,8 +176,7 @@ export async function checkFirstWrites(
     let key = '';
     for (let n = 0; key === '' || node.shardOf(key) !== shard; n++) key = `${name} at ${at} under ${leader}/${n}`;
     await cluster.elect(shard, leader);
-    const { version, revision } = readInfo(await cluster.inspect(UPGRADED, shard, encodeInfo()));
-    if (node.rollout.rules.applied < LATEST_STORE_FROM) deepEqual([version, revision], [1, 0], key);
+    equal(readInfo(await cluster.inspect(UPGRADED, shard, encodeInfo())).revision, 0, key);
     await write(key, at);
     keys.push(key);
   }
@@ -190,8 +189,6 @@ export async function checkFirstWrites(
       const changes = store.watch({ key }, { initial: true, signal })[Symbol.asyncIterator]();
       const types = [(await changes.next()).value.type, (await changes.next()).value.type];
       const first = changes.next();
-      const versionAt = async () => readInfo(await cluster.inspect(id, node.shardOf(key), encodeInfo())).version;
-      if (node.rollout.rules.applied < LATEST_STORE_FROM) await until(async () => (await versionAt()) > 1);
       for (const command of [kv.put(key, 'raw'), kv.delete(key)]) await cluster.proposeRaw(id, key, command);
       await plain['store'](key, id);
       types.push((await first).value.type);
@@ -209,7 +206,7 @@ export async function checkFirstWrites(
   await compare(cluster, keys);
 
   for (const id of [RETURNING, EARLIER]) await cluster.start(THIS_CHECKOUT, id);
-  await until(() => node.rollout.rules.applied >= LATEST_STORE_FROM);
+  await until(() => node.rollout.rules.applied >= LATEST_LEVEL);
   for (const [name, write] of [...Object.entries(plain), ...watched]) await writeFirst(name, write, EARLIER, UPGRADED);
   await compare(cluster, keys);
   return `${beside} shards had their first write beside the earlier build, and ${keys.length - beside} after it`;

@@ -9,6 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { until } from '../../support/until.ts';
+import { latestRulesOf, loadRelease, type ReleaseApi } from './release-api.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: reason: the types belong to another release
 type Any = any;
@@ -60,11 +61,43 @@ const TALLY = `
     migrations: VERSION > 1 ? { 2: (counts) => new Map([...counts].map(([key, n]) => [key, -n])) } : {},
   });`;
 
+const TENANTS = `
+  async function add(state, n) {
+    state.put('n', (state.get('n') ?? 0) + n);
+  }
+  const kind = defineMachine({
+    state: 'store',
+    codec: structured,
+    apply: {
+      put(state, { name, value }, { enqueue }) {
+        state.put(name, value);
+        enqueue('mails', name);
+      },
+      promise: (state, { n }) => void add(state, n),
+      ask: (_state, { to }, { send }) => send(to, { type: 'asked' }),
+      later: (_state, { name, afterMs }, { setTimer }) => setTimer(name, afterMs),
+    },
+    onMessage: { asked: () => ({ type: 'answered' }), answered: (state) => state.put('end', 'answered') },
+    onReturn: (state) => state.put('end', 'returned'),
+    onTimer: (state, { name }) => state.put('rang', name === 'bad' ? state.get('missing').field : name),
+    query(state, name) {
+      if (name === 'secret') throw refusal('DENIED');
+      return state.get(name) ?? null;
+    },
+    indexes: { byDue: { of: 'task', by: ({ due }) => [due] } },
+  });
+  export default combineMachines({ name: 'tenants', version: VERSION, transactions: 'partitioned', kinds: { '': kind } });`;
+
 interface Stage {
   /** Opens the stage's directory with a version of the machine. */
   open(source: string, version: number, options?: object): Promise<Any>;
   load(source: string): Promise<Any>;
   testing: Any;
+  /** The engine's package. */
+  synod: ReleaseApi;
+  home: string;
+  /** True if only one of the two sides has the latest rules, which therefore never begin. */
+  isMixed: boolean;
   warnings: string[];
 }
 
@@ -119,6 +152,30 @@ const PROGRAMS: Readonly<Record<string, (stage: Stage) => Promise<void>>> = {
     await untilRead(tally, 'a', -6);
   },
 
+  async 'a partitioned machine'({ open, synod, home, isMixed, warnings }) {
+    await using db = await open(TENANTS, 1, { shards: 2 });
+    const putTask = (key: string, due: unknown) => db.propose(key, { type: 'put', name: 'task', value: { due } });
+    const due = Temporal.Instant.from('2030-03-20T10:00Z');
+    await putTask('{acme}ann', due);
+    await db.backup(join(home, 'backup'));
+    await putTask('{acme}bob', ['unsortable']);
+    assert.equal(await db.index('byDue').count(['acme', null]), 1);
+    await db.restorePartition('acme', join(home, 'backup'));
+    assert.ok((await db.read('{acme}ann', 'task')).due.equals(due));
+    assert.equal(await db.index('byDue').count(['acme']), 1);
+    await until(async () => (await synod.queue(db, 'mails').status()).waiting === (isMixed ? 2 : 1), WAIT_MS);
+    await assert.rejects(db.read('{acme}ann', 'secret'), { machineCode: 'DENIED' });
+
+    const promised = db.propose('{acme}ann', { type: 'promise', n: 1 });
+    await (isMixed ? promised : assert.rejects(promised, { code: 'ERR_SYNOD_MACHINE_BUG' }));
+    await db.propose('{acme}ann', { type: 'ask', to: 'bob' });
+    await until(async () => (await db.read('{acme}ann', 'end')) === (isMixed ? 'answered' : 'returned'), WAIT_MS);
+
+    for (const name of ['bad', 'good']) await db.propose('{acme}ann', { type: 'later', name, afterMs: 1 });
+    await until(async () => (await db.read('{acme}ann', 'rang')) === 'good', WAIT_MS);
+    await until(() => warnings.some((text) => text.includes("reading 'field'")), WAIT_MS);
+  },
+
   async 'the tools for tests'({ load, testing }) {
     const machine = await load(SHOP);
     const call = ({ pick }: Any) =>
@@ -149,13 +206,15 @@ export async function runForeignMachine(program: string, engineCheckout: string,
   const warnings: string[] = [];
   const warn = (_fields: object, text: string): void => void warnings.push(text);
   const common = { directory: join(home, 'data'), logger: { debug() {}, info() {}, warn, error: warn } };
-  const { openCluster } = await import(urlOf(engineCheckout));
+  const synod = await loadRelease(engineCheckout);
+  const { openCluster }: Any = synod;
+  const isMixed = (await latestRulesOf(engineCheckout)) !== (await latestRulesOf(machineCheckout));
   try {
     await PROGRAMS[program]({
       open: (source, version, options) => openCluster({ ...common, ...options, machine: save(source, version) }),
       load: async (source) => (await import(pathToFileURL(save(source, 1)).href)).default,
       testing: await import(urlOf(engineCheckout, 'testing')),
-      warnings,
+      ...{ synod, home, isMixed, warnings },
     });
     assert.deepEqual(
       warnings.filter((text) => /differ|diverge/.test(text)),

@@ -7,7 +7,7 @@ import * as main from '../../../src/index.ts';
 
 export type ReleaseApi = Pick<
   typeof main,
-  'kv' | 'openCluster' | 'openNode' | 'defineMachine' | 'combineMachines' | 'refusal' | 'structured'
+  'kv' | 'openCluster' | 'openNode' | 'defineMachine' | 'combineMachines' | 'refusal' | 'structured' | 'unreplicated'
 > &
   Pick<typeof client, 'openClient'> &
   typeof recipes;

@@ -1,13 +1,15 @@
 /** During an upgrade, clients of both releases send their nodes the commands whose results the new rules change. */
 import { isDeepStrictEqual } from 'node:util';
-import { defineHabits, type Form, type Habit, habitsOf, keysOf } from '../../support/habits-13.ts';
+import { changedCommandsOf, type Habit, keysOf } from '../../support/changed-commands.ts';
+import type { Form } from '../../support/habits-13.ts';
+import { defineHabits } from '../../support/habits-14.ts';
 import type { UntypedMachine } from '../../support/machine-modules.ts';
 import { until } from '../../support/until.ts';
 import type { ClientSide } from './release-api.ts';
 
 /** Returns a function that stops the clients, and lists what went wrong at any node. */
 export function startHabits(form: Form, sides: readonly ClientSide[]) {
-  const habits = habitsOf(form);
+  const habits = changedCommandsOf(form);
   const keys = keysOf(form);
   const clients = sides.flatMap(({ api, urls }) =>
     urls.map((url) => api.openClient<UntypedMachine>({ url, machine: defineHabits(api, form) })),

@@ -2,7 +2,8 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { type Form, writeHabits } from '../../support/habits-13.ts';
+import type { Form } from '../../support/habits-13.ts';
+import { writeHabits } from '../../support/habits-14.ts';
 import type { UntypedMachine } from '../../support/machine-modules.ts';
 import { until } from '../../support/until.ts';
 import type { ClientSide } from './release-api.ts';

@@ -1,7 +1,7 @@
 /**
  * `npm run verify -- upgrade --from PATH [--rtt MS] [--machine KIND]`: a rolling upgrade under load from an
  * earlier release that is built in PATH, and the way back. By default it runs with the store alone, and with each kind of
- * user's machine. The kinds `sharded`, `structured` and `partitioned` rely on the old rules (support/habits-13). `--rtt` is the
+ * user's machine. The kinds `sharded`, `structured` and `partitioned` rely on the old rules (support/habits-14). `--rtt` is the
  * round trip between the nodes. Without it, the first three begin with the first writes to unused shards (first-writes.ts).
  * Exits with 1 if an acknowledged write is missing, or if a lock, queue, lease or cursor misbehaved.
  */

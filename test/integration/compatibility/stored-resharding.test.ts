@@ -9,7 +9,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { LATEST_LEVEL } from '../../../src/base/rules.ts';
 import { kv, openNode } from '../../../src/index.ts';
-import { readNodeFile } from '../../../src/storage/datadir/stored-formats.ts';
+import { NODE_FORMAT, readNodeFile } from '../../../src/storage/datadir/stored-formats.ts';
 import { freePorts } from '../../support/node-process.ts';
 import { unpackFixture } from '../../support/stored-directory.ts';
 import { until } from '../../support/until.ts';
@@ -35,7 +35,7 @@ for (const [title, state, request, shards] of [
       await until(() => readNodeFile(directory)?.rules === LATEST_LEVEL);
       const after = readNodeFile(directory);
       const generation = before?.prepared?.shards === shards ? before.prepared : before;
-      assert.equal([after?.format, after?.clusterId], [12, generation?.clusterId]);
+      assert.equal([after?.format, after?.clusterId], [NODE_FORMAT, generation?.clusterId]);
     } finally {
       rmSync(directory, { recursive: true });
     }

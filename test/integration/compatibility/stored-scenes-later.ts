@@ -1,11 +1,12 @@
-/** What each scene of stored-scenes.ts must do once the rules of 0.14 have begun on its data. */
+/** What each scene of stored-scenes.ts must do once the rules of this release have begun on its data. */
 import { rejects } from 'node:assert';
 import * as assert from 'uvu/assert';
+import type { FailedTimer } from '../../../src/index.ts';
 import { KvCalls } from '../../../src/store/kv-calls.ts';
 import { readInfo } from '../../../src/wire/kv/decode.ts';
 import { encodeInfo } from '../../../src/wire/kv/encode.ts';
 import { KV_VERSION_LATEST } from '../../../src/wire/kv/layout.ts';
-import { type Form, habitsOf } from '../../support/habits-13.ts';
+import { type Form, outcomesOf } from '../../support/habits-13.ts';
 import { until } from '../../support/until.ts';
 import { CRON, callRaw, outcomeOf, runJobs, type SceneName, type Stage } from './stored-scenes.ts';
 
@@ -32,7 +33,7 @@ async function rawDeletionsTakeRevisions(stage: Stage): Promise<void> {
 }
 
 async function assertNewOutcomes({ db }: Stage, form: Form): Promise<void> {
-  for (const [command, , expected] of habitsOf(form)) {
+  for (const [command, expected] of outcomesOf(form)) {
     const { code = 'ok' } = (await outcomeOf(db.propose('gus', command))) as { code?: string };
     assert.is(code, expected, JSON.stringify(command));
   }
@@ -47,11 +48,19 @@ async function errors(stage: Stage, form: Form): Promise<void> {
   assert.is(await db.propose('ann', { type: 'count' }), 3);
   await rejects(db.propose('ann😀'.slice(0, 4), { type: 'count' }), { code: 'ERR_SYNOD_KEY' });
   const codec = form === 'structured' ? api.structured : api.json;
-  // The timers that a caught rejection has failed now run.
+  // A timer that a caught rejection has failed runs again, and its promise is now a bug.
   const timers = api.failedTimers(db, codec);
-  for await (const { id, key, name } of timers.list())
-    if (key === 'cy' && name.startsWith('caught')) await timers.retry(id);
-  await until(async () => (await db.read('cy', null)).survived?.length === 2);
+  const caught = async (): Promise<FailedTimer<unknown>[]> =>
+    (await Array.fromAsync<FailedTimer<unknown>>(timers.list())).filter(
+      ({ key, name }) => key === 'cy' && name.startsWith('caught'),
+    );
+  const stored = await caught();
+  assert.is(stored.length, 2);
+  for (const { id } of stored) assert.ok(await timers.retry(id));
+  const hasFailedAgain = ({ failedAt, error }: FailedTimer<unknown>): boolean =>
+    error.code === 'ERR_SYNOD_MACHINE_FAILED' && stored.every((before) => before.failedAt < failedAt);
+  await until(async () => (await caught()).filter(hasFailedAgain).length === 2);
+  assert.is((await db.read('cy', null)).survived, undefined);
 }
 
 export const NEW_RULES: Record<SceneName, (stage: Stage) => Promise<void>> = {

@@ -1,6 +1,6 @@
 /**
- * Nodes cross the level of 0.14 while clients send the commands whose results it changes (support/habits-13). Until the end,
- * some shards are never written, and others only by the machine, which leaves their stores below the latest version.
+ * Nodes cross the level of 0.15 while clients send the commands whose results it changes (support/changed-commands). Until
+ * the end, one shard has a single command, and others are never written.
  *
  *   all but one upgraded ─▶ events ─▶ one event that upgrades the last ─▶ events
  *   ═══════════ old rules ═══════════                                  ═ new rules ═
@@ -8,21 +8,19 @@
 import { isDeepStrictEqual } from 'node:util';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { RULES_14 } from '../../../../src/base/rules.ts';
+import { RULES_15 } from '../../../../src/base/rules.ts';
 import { kv, type Node } from '../../../../src/index.ts';
 import { loadHostedMachine } from '../../../../src/machine/hosting/load.ts';
-import { readInfo } from '../../../../src/wire/kv/decode.ts';
-import { encodeInfo } from '../../../../src/wire/kv/encode.ts';
-import { KV_VERSION_LATEST, sidecarPrefix } from '../../../../src/wire/kv/layout.ts';
+import { changedCommandsOf, type Habit, keysOf } from '../../../support/changed-commands.ts';
 import { effort } from '../../../support/effort.ts';
-import { type Form, type Habit, habitsOf, keysOf } from '../../../support/habits-13.ts';
+import type { Form } from '../../../support/habits-13.ts';
 import { expectToPass } from '../harness/expect.ts';
 import { type Host, Killed } from '../harness/host.ts';
 import type { Operator } from '../harness/operator.ts';
 import { callAt, code, startVoters } from '../harness/scene.ts';
 import { seedsFrom } from '../harness/simulate.ts';
 
-const test = suite('sim nodes: the level of 0.14');
+const test = suite('sim nodes: the level of 0.15');
 
 type Event = 'crash' | 'version switch' | 'resharding';
 
@@ -61,7 +59,7 @@ class Crossing {
   constructor(operator: Operator, form: Form) {
     this.#operator = operator;
     this.#form = form;
-    this.#habits = habitsOf(form);
+    this.#habits = changedCommandsOf(form);
   }
 
   async play(crossing: Event): Promise<void> {
@@ -69,23 +67,18 @@ class Crossing {
     const hosts = await startVoters(operator, 3);
     // From here on, a stopped shard or a differing state fails the run.
     for (const host of hosts) host.isFaulty = false;
-    // A resharding gives all stores the highest version among them, so only some stories have one under the old rules.
-    const keepsStores = crossing !== 'version switch';
     const [last, ...others] = operator.shuffled(hosts);
-    // The load does not reach this key's shard. The command has no id, which would raise the store further.
+    // The load does not reach this key's shard.
     const lone = this.#keysOfShards().find((key) => !keysOf(this.#form).some((used) => this.#shareShard(used, key)));
     await this.#propose({ type: 'count' }, undefined, lone);
-    assert.ok((await this.#storeVersions()).includes(this.#form === 'plain' ? 1 : 2), 'a store is not raised');
     await this.#underLoad(async () => {
       for (const host of others) {
         this.#upgraded.add(host);
         await this.#restart(host);
       }
-      await this.#disturb(keepsStores);
+      await this.#disturb();
     });
     for (const { habit, result } of this.#answers) assert.is(result.code, habit[1], JSON.stringify(habit));
-    if (keepsStores)
-      assert.ok(Math.min(...(await this.#storeVersions())) < KV_VERSION_LATEST, 'a store is still not raised');
     await this.#audit();
 
     await this.#underLoad(async () => {
@@ -96,7 +89,7 @@ class Crossing {
       }
       await this.#cause(crossing);
       await operator.until('every shard has the level', () =>
-        hosts.every(({ node }) => (node?.rollout?.rules.applied ?? 0) >= RULES_14),
+        hosts.every(({ node }) => (node?.rollout?.rules.applied ?? 0) >= RULES_15),
       );
     });
 
@@ -122,16 +115,6 @@ class Crossing {
     return [...new Map(keys.map((key) => [this.#node.shardOf(key), key])).values()];
   }
 
-  /** Asks every replica in a way that changes nothing. */
-  async #storeVersions(): Promise<number[]> {
-    const query = Uint8Array.of(...sidecarPrefix(), ...encodeInfo());
-    const versionsAt = (host: Host): Promise<number>[] =>
-      [...this.#node.status().shards.keys()].map(
-        async (shard) => readInfo((await host.execute(() => (host.node as Node).inspect(shard, query))).reply).version,
-      );
-    return await Promise.all(this.#operator.members.flatMap(versionsAt));
-  }
-
   /** The first write of many shards has a time to live, which must count an outage whatever came before. */
   async #useEveryShard(): Promise<void> {
     const operator = this.#operator;
@@ -148,9 +131,6 @@ class Crossing {
         : ((await callAt(host, 'read', key, null)) as { code?: string }).code;
     await Promise.all(keys.map(put));
     assert.equal([...new Set(await Promise.all(keys.map(get)))], ['code']);
-    await operator.until('every store has the latest version', async () =>
-      (await this.#storeVersions()).every((version) => version === KV_VERSION_LATEST),
-    );
     for (const member of operator.members) member.kill(true);
     await operator.around.world.sleep(OUTAGE_MS);
     await operator.start(operator.members);
@@ -200,8 +180,8 @@ class Crossing {
       });
   }
 
-  async #disturb(keepsShards = false): Promise<void> {
-    const events = eventsOf(this.#form).filter((event) => !keepsShards || event !== 'resharding');
+  async #disturb(): Promise<void> {
+    const events = eventsOf(this.#form);
     while (events.length > 0) await this.#cause(events.splice(this.#operator.prng.range(0, events.length), 1)[0]);
   }
 
