@@ -10,7 +10,7 @@ import { joinKey, RECIPES } from '../keyspace.ts';
 import { type Host, KvCalls } from '../kv-calls.ts';
 import type { Waiting } from './job-claims.ts';
 import { type RecipeStore, recipeStore } from './namespace.ts';
-import { NOT_RECORDED, queue } from './queue.ts';
+import { queue } from './queue.ts';
 
 export interface TroubledJob {
   queue: string;
@@ -23,6 +23,8 @@ export interface TroubledJob {
   group?: string;
 }
 
+/** A worker records the error of a repeating job only if it has no `attemptsMax`, and a lost claim has none. */
+const NO_ERROR = 'no error is recorded; see the log of the consumer';
 const QUEUES = { from: joinKey(RECIPES, 'queue\0'), to: joinKey(RECIPES, 'queue\x01') };
 
 const recipeOf = (host: Host, name: string): RecipeStore<Uint8Array> => recipeStore(host, 'queue', name, bytes);
@@ -75,7 +77,7 @@ async function* repeatingJobs(recipe: RecipeStore<Uint8Array>): AsyncGenerator<T
   const ends = formsOf(all.to);
   const listed = new Set<string>();
   for (const [at, from] of formsOf(all.from).entries())
-    for await (const [place, { id, error = NOT_RECORDED }] of longRepeated(recipe, from, ends[at])) {
+    for await (const [place, { id, error = NO_ERROR }] of longRepeated(recipe, from, ends[at])) {
       const [job, member] = await recipe.store.getMany([`job/${place}`, `group/${place}`]);
       if (job === undefined || member === undefined || listed.has(id)) continue;
       listed.add(id);

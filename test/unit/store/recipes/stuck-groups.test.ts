@@ -10,7 +10,7 @@ import { kv } from '../../../../src/store/open.ts';
 import { JobClaims } from '../../../../src/store/recipes/job-claims.ts';
 import { recipeStore } from '../../../../src/store/recipes/namespace.ts';
 import { type QueueOptions, queue } from '../../../../src/store/recipes/queue.ts';
-import { troubledJobs } from '../../../../src/store/recipes/troubled-jobs.ts';
+import { retryJob, troubledJobs } from '../../../../src/store/recipes/troubled-jobs.ts';
 import { KvCluster } from '../../../support/kv-cluster.ts';
 import { until } from '../../../support/until.ts';
 
@@ -94,6 +94,18 @@ test('a job of a group fails after ten lost claims in a row, but not after nine'
     ['b1', 0],
     [undefined, 1],
   ]);
+});
+
+test('a repeating job without an error does not blame a full state, and a retry does not copy it', async () => {
+  const scene = await sceneOf({ group: 'ann' });
+  await scene.crash('archive', 9);
+  const { claims } = await new JobClaims(recipeStore(scene.host, 'queue', 'archive'), CLAIM_MS).claim(2);
+  assert.ok(await retryJob(scene.host, 'archive', 'a'));
+  const further = await new JobClaims(recipeStore(scene.host, 'queue', 'archive'), CLAIM_MS).claim(2);
+  for (const { hold } of [...claims, ...further.claims]) hold.settle();
+  const [{ state, error }] = await Array.fromAsync(troubledJobs(scene.host));
+  assert.equal([claims.length, further.claims.length, state], [1, 0, 'repeating']);
+  assert.match(error, 'no error is recorded');
 });
 
 test('the count and the listing agree on the groups whose first job has had ten attempts, among other keys', async () => {
