@@ -11,16 +11,10 @@ const LINES = ['unit/cli/output/export-line'];
 const ADVICE = ['unit/api/codecs/advice'];
 
 export const EDGE_MUTATIONS: readonly Mutation[] = [
-  m(
-    'server/http/routes',
-    'isEncoded(exchange, target, body, isCommand)',
-    'true',
-    'edges: a body chooses its key',
-    BODIES,
-  ),
+  m('server/http/routes', 'isEncoded(exchange, target, body)', 'true', 'edges: a body chooses its key', BODIES),
   m(
     'server/http/session-routes',
-    'isEncoded(exchange, target, given, true)',
+    'isEncoded(exchange, target, given)',
     'true',
     "edges: a session's body chooses its key",
     BODIES,
@@ -32,6 +26,13 @@ export const EDGE_MUTATIONS: readonly Mutation[] = [
     'if (startsWithMark(payload))',
     'if (false)',
     'edges: an old session calls the store',
+    BODIES,
+  ),
+  m(
+    'server/http/bodies',
+    "get('key'), body,",
+    "get('key'), body.subarray(startsWithMark(body) ? 56 : 0),",
+    "edges: an old body names another key's id",
     BODIES,
   ),
   m('server/http/request-id', 'other !== undefined', 'false', 'edges: a second id is ignored', IDS),

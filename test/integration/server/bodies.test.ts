@@ -6,8 +6,11 @@ import * as assert from 'uvu/assert';
 import { type Client, openClient } from '../../../src/client/client.ts';
 import { bytes, combineMachines, defineMachine, json, kv, structured } from '../../../src/index.ts';
 import { HttpServer } from '../../../src/server/http/server.ts';
+import { hashCommandId } from '../../../src/store/command-ids.ts';
 import { openTestCluster } from '../../../src/testing/index.ts';
+import { fingerprintOf } from '../../../src/wire/kv/encode.ts';
 import { sidecarPrefix } from '../../../src/wire/kv/layout.ts';
+import { encodeRequest } from '../../../src/wire/kv/request.ts';
 import { typedProtocol, UNCHANGED } from '../../../src/wire/typed-protocol.ts';
 import { MachineModules } from '../../support/machine-modules.ts';
 
@@ -113,6 +116,23 @@ for (const [name, [key, other, fields]] of Object.entries(STATES))
     Object.defineProperty(db.inBytes.rollout, 'isUpgrading', { value: true });
     for (const entrance of entrancesOf014) assert.is(latin1(await entrance(keyed(other, one, true))), '\0ann\x01');
   });
+
+test("a body of 0.14 neither reads nor uses up another key's id", async () => {
+  const keyOf = (_state: unknown, _value: unknown, { key }: Any) => key;
+  const machine = defineMachine({ state: 'store', apply: keyOf, query: keyOf } as Any);
+  await using db: Any = await openTestCluster({ machine, shards: 1, timeoutMs });
+  await using node = await serve(db);
+  const one = json.encode(1);
+  const asAnn = async (id: string) => latin1(await node.post('/propose?key=ann', one, { 'idempotency-key': id }));
+  const asBob = async (id: string, prefix = '') => {
+    const body = encodeRequest(hashCommandId(id, 'ann'), fingerprintOf(one), 60_000, keyed('bob', one, true));
+    return latin1(await node.post(`${prefix}/propose?key=bob&shards=1`, body.slice()));
+  };
+  assert.is(await asAnn('used'), '\0"ann"');
+  assert.match(await asBob('used', '/encoded'), '"ann"', 'the body names the id of Ann');
+  for (const id of ['used', 'free']) assert.match(await asBob(id), 'cannot hold an id');
+  assert.is(await asAnn('free'), '\0"ann"');
+});
 
 for (const [name, codec] of Object.entries({ json, 'json.of': ANY_JSON }))
   test(`${name}: a body names no other key, and no number is rounded`, async () => {
