@@ -29,8 +29,10 @@ export const FULL_STATE_MUTATIONS: readonly Mutation[] = [
   mutation('machine/kv/idempotency', 'if (!isQuery)', 'if (true)', 'a lookup changes the state', [
     'unit/machine/kv/id-lookup',
   ]),
-  mutation(CALLS, 'trials.waitingBytes >= CROWDED_BYTES', 'false', 'a flood is unbounded', NODE),
-  mutation(CALLS, ' && trials.refused.has(growth.handler)', '', 'a flood starves the deletes', NODE),
+  mutation(CALLS, 'waitingBytes >= CROWDED_BYTES', 'false', 'a flood is unbounded', NODE),
+  mutation(CALLS, ' && refused.has(handler)', '', 'a flood starves the deletes', NODE),
+  mutation(CALLS, ' && waiting.get(handler) !== 0', '', 'one refusal starves a handler', NODE),
+  mutation('machine/hosting/command-gate', '% FORMS_MAX', '% 1', 'a flood starves a single function', NODE),
   mutation(CALLS, '!this.#ports.takesTrials(shard)', 'false', 'a trial precedes its rules', NODE),
   mutation('coordinator/calls/forgery', 'bytes[at] === KV_TRIAL', 'false', 'a caller evades the gate', NODE),
   mutation('coordinator/state-capacity', 'isPlain && !isTelling', 'false', "a shard's limit caps a plain state", LIMIT),

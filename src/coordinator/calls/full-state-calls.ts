@@ -6,7 +6,8 @@
  *   any other                                           ─▶ the refusal
  *
  * A refused trial costs a log entry and a run of its handler. While many trials wait, the commands of a handler whose last
- * trial was refused therefore get none. A flood then takes bounded memory, and delays the other commands by a bounded time.
+ * trial was refused therefore get only one at a time. A flood then takes bounded memory, and delays the other commands by a
+ * bounded time.
  */
 
 import { BYTES_RECEIVER, newPromise, type Receiver, takeResolve } from '../../api/calls.ts';
@@ -42,9 +43,16 @@ export interface RefusedCall<C = unknown> {
 interface ShardTrials {
   /** The size of the trials that have no outcome yet. */
   waitingBytes: number;
-  /** The machine's handlers whose last trial was refused. */
+  /** Their number for each of the machine's handlers. */
+  waiting: Map<unknown, number>;
+  /** The handlers whose last trial was refused. */
   refused: Set<unknown>;
 }
+
+const noTrials = (): ShardTrials => ({ waitingBytes: 0, waiting: new Map(), refused: new Set() });
+
+const isFlood = ({ waitingBytes, waiting, refused }: ShardTrials, handler: unknown): boolean =>
+  waitingBytes >= CROWDED_BYTES && refused.has(handler) && waiting.get(handler) !== 0;
 
 export class FullStateCalls {
   readonly #ports: FullStatePorts;
@@ -58,8 +66,8 @@ export class FullStateCalls {
   send<C>(shard: number, call: RefusedCall<C>, refusal: SynodError): void {
     const { bytes, receiver, context, options } = call;
     const growth = this.#ports.router.mayGrow(bytes);
-    const trials = this.#trials.getOrInsertComputed(shard, () => ({ waitingBytes: 0, refused: new Set() }));
-    if (typeof growth === 'boolean' || (trials.waitingBytes >= CROWDED_BYTES && trials.refused.has(growth.handler))) {
+    const trials = this.#trials.getOrInsertComputed(shard, noTrials);
+    if (typeof growth === 'boolean' || isFlood(trials, growth.handler)) {
       this.#refuse(shard, call, refusal);
       return;
     }
@@ -135,15 +143,19 @@ export class FullStateCalls {
 /** Returns the receiver of one trial, which counts in `trials` until it has an outcome. */
 function counted<C>(receiver: Receiver<C>, trials: ShardTrials, handler: unknown, length: number): Receiver<C> {
   const size = Math.max(length, TRIAL_BYTES_MIN);
-  trials.waitingBytes += size;
+  const count = (change: number): void => {
+    trials.waitingBytes += change * size;
+    trials.waiting.set(handler, (trials.waiting.get(handler) ?? 0) + change);
+  };
+  count(1);
   return {
     reply(context, bytes, offset, replyLength) {
-      trials.waitingBytes -= size;
+      count(-1);
       trials.refused.delete(handler);
       receiver.reply(context, bytes, offset, replyLength);
     },
     fail(context, error) {
-      trials.waitingBytes -= size;
+      count(-1);
       if ((error as SynodError).code === 'ERR_SYNOD_STATE_FULL') trials.refused.add(handler);
       receiver.fail(context, error);
     },

@@ -116,6 +116,42 @@ test('a flood gets a bounded number of trials, and the other handlers still get 
   }
 });
 
+test('a flood does not starve the commands of another type or form, if one function applies them all', () => {
+  const growth = growthTest(true, { state: 'store', apply() {} });
+  for (const [growing, freeing] of [
+    [
+      { type: 'book', name: 'a' },
+      { type: 'archived', name: 'a' },
+    ],
+    [
+      { op: 'put', name: 'a', value: 1 },
+      { op: 'delete', name: 'a' },
+    ],
+  ]) {
+    const { logged, send } = open(undefined, growth);
+    send(protocol.encodeCommand('a', growing));
+    logged.pop()?.receiver.fail(undefined, REFUSAL);
+    for (let i = 0; i < 2000; i++) send(protocol.encodeCommand(`${i}`, { ...growing, name: `${i}` }));
+    assert.is(logged.length, 1024);
+    send(protocol.encodeCommand('a', freeing));
+    assert.is(logged.length, 1025);
+  }
+  const forms = Array.from({ length: 5000 }, (_, i) => growth(protocol.encodeCommand('a', { [`field${i}`]: 1 })));
+  assert.ok(new Set(forms.map((form) => typeof form === 'object' && form.handler)).size <= 1024, 'few are remembered');
+});
+
+test("one refusal does not keep a handler's deletes out for as long as another's flood lasts", () => {
+  const { logged, send } = open();
+  for (const type of ['book', 'archived']) send(command(type));
+  for (const { receiver } of logged.splice(0)) receiver.fail(undefined, REFUSAL);
+  for (let i = 0; i < 2000; i++) send(command('book'));
+  for (let i = 0; i < 3; i++) send(command('archived'));
+  assert.is(logged.length, 1024 + 1);
+  logged.pop()?.receiver.reply(undefined, Uint8Array.of(0), 0, 1);
+  for (let i = 0; i < 3; i++) send(command('archived'));
+  assert.is(logged.length, 1024 + 3);
+});
+
 test('the calls that wait when the state fills up are tried in their place, or have their id looked up', async () => {
   const fixture = openLane(SMALL_LANE);
   const { proposals } = fixture;
