@@ -22,7 +22,6 @@ const DIGITS = Uint8Array.of(0x20, 0x09, 0x0a, 0x0d);
 const DIGITS_PER_BYTE = 4;
 /** A node sends a schema's first issues, up to this length of JSON. */
 const ISSUES_LENGTH_MAX = 16_384;
-const QUERY_THREW = 'The query threw: ';
 
 /** The property of an error that holds its data until a caller that knows the machine's codec decodes it. */
 const ENCODED_DATA = Symbol.for('synod.encodedData');
@@ -72,7 +71,7 @@ export function readQueryError(bytes: Uint8Array, from: number, to: number): Syn
   return readRefusal(bytes, from, to, (message) =>
     hasCode && !standsForBug(message)
       ? new SynodError('ERR_SYNOD_REJECTED', message)
-      : machineError('ERR_SYNOD_MACHINE_FAILED', message, QUERY_THREW),
+      : machineError('ERR_SYNOD_MACHINE_FAILED', message, 'The query threw: '),
   );
 }
 
@@ -126,16 +125,9 @@ export function wireDetailsOf({ machineCode, issues, entry, overloaded, [ENCODED
   };
 }
 
-/** A node of 0.14 reports a query's refusal as a failure. */
-const asRefusal = (error: SynodError): SynodError =>
-  error.code === 'ERR_SYNOD_MACHINE_FAILED' && error.message.startsWith(QUERY_THREW)
-    ? new SynodError('ERR_SYNOD_REJECTED', error.message.slice(QUERY_THREW.length))
-    : error;
-
-/** Returns the error that stands for a node's answer, with the details that the node has sent. */
-export function withWireDetails(reported: SynodError, details: WireDetails | null): SynodError {
+/** Adds the details that a node has sent to the error that stands for its answer. */
+export function withWireDetails(error: SynodError, details: WireDetails | null): SynodError {
   const { machineCode, encodedData, issues, entry, overloaded } = details ?? {};
-  const error = machineCode === undefined ? reported : asRefusal(reported);
   if (typeof machineCode === 'string' || typeof machineCode === 'number') error.machineCode = machineCode;
   if (Array.isArray(issues)) error.issues = issues;
   if (typeof entry === 'number') error.entry = entry;

@@ -19,6 +19,5 @@ export const MEANING_MUTATIONS: readonly Mutation[] = [
   m('api/plain-temporal', 'YEAR_MAX - Number(year)', 'year', 'ranges: negative years sort backward', RANGES),
   m('machine/hosting/load', 'own.indexes?.checkReads?.();', ';', 'index: a test cluster hides a throwing by', FAULTS),
   m('wire/refusals', ' && !standsForBug(message)', '', "refusals: a raw machine's bug refuses", ERRORS),
-  m('wire/refusals', 'asRefusal(reported)', 'reported', 'refusals: a node of 0.14 gives its old code', ERRORS),
   m('wire/refusals', "code === 'ERR_SYNOD_REJECTED' || ", '', 'refusals: a refused barrier fails a backup', ERRORS),
 ];

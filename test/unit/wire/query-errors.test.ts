@@ -1,12 +1,10 @@
-/** Only a query's refusal is ERR_SYNOD_REJECTED, whichever release the node has. */
+/** Only a query's refusal is ERR_SYNOD_REJECTED. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { json } from '../../../src/api/codecs/codecs.ts';
 import type { SynodError } from '../../../src/base/errors.ts';
 import { awaitApplied } from '../../../src/capture/barrier.ts';
 import { describeBug } from '../../../src/wire/bug-replies.ts';
-import { decodeData, encodeDetails, readQueryError } from '../../../src/wire/refusals.ts';
-import { readError } from '../../../src/wire/resp-runs.ts';
+import { encodeDetails, readQueryError } from '../../../src/wire/refusals.ts';
 
 const test = suite('wire/query-errors');
 const BUG = describeBug({ shard: 0, number: 1 }, false);
@@ -24,15 +22,6 @@ test("neither Synod's own failure nor a raw machine's bug with a code is a refus
   assert.equal(fields(errorOf('No.', 0)), ['ERR_SYNOD_REJECTED', 'No.', 0]);
   assert.equal(fields(errorOf('No.')), ['ERR_SYNOD_MACHINE_FAILED', 'The query threw: No.', undefined]);
   assert.equal(fields(errorOf(BUG, 'ENOENT')), ['ERR_SYNOD_MACHINE_FAILED', BUG, 'ENOENT']);
-});
-
-test('a client finds the refusals among the failures that a node of 0.14 reports', () => {
-  const sent = (error: object) =>
-    readError(Buffer.from(JSON.stringify({ code: 'ERR_SYNOD_MACHINE_FAILED', ...error })));
-  const refused = sent({ message: 'The query threw: No.', machineCode: 'NO', encodedData: btoa('[1]') });
-  assert.equal([...fields(refused), decodeData(refused, json).machineData], ['ERR_SYNOD_REJECTED', 'No.', 'NO', [1]]);
-  for (const failure of [{ message: 'The query threw: No.' }, { message: BUG, machineCode: 'ENOENT' }])
-    assert.is(sent(failure).code, 'ERR_SYNOD_MACHINE_FAILED');
 });
 
 test("a machine that refuses the barrier's query does not fail a backup", async () => {

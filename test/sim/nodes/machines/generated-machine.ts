@@ -15,8 +15,11 @@ class WorkerSources extends BorrowedSources {
 
 const machine = defineMachine({ name: 'generated', version: 1, state: 'store', ...createHandlers(refusal) } as never);
 
-const createMachine = (options: MachineOptions): unknown =>
-  new WorkerSources(undefined, (text) => void warnings.add(text)).lendTo(() => machine.createMachine(options));
+export const withWarnings = (machine: { createMachine(options: MachineOptions): unknown }): object => ({
+  ...machine,
+  createMachine: (options: MachineOptions): unknown =>
+    new WorkerSources(undefined, (text) => void warnings.add(text)).lendTo(() => machine.createMachine(options)),
+});
 
 // biome-ignore lint/style/noDefaultExport: reason: Synod loads a machine from the default export
-export default { ...machine, createMachine };
+export default withWarnings(machine);

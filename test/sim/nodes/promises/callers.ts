@@ -8,12 +8,13 @@ import { lock } from '../../../../src/store/recipes/lock.ts';
 import { queue } from '../../../../src/store/recipes/queue.ts';
 import { rateLimiter } from '../../../../src/store/recipes/rate-limiter.ts';
 import { isExplained } from '../harness/calls.ts';
-import { Killed } from '../harness/host.ts';
+import { type Host, Killed } from '../harness/host.ts';
 import type { Operator } from '../harness/operator.ts';
 import { warnings } from '../machines/generated-machine.ts';
 import { BOUNDS, type Generator, HOUR_MS, KEYS } from './generator.ts';
 import { type Input, type Job, MAIL, OWN, QUEUE, SECRET, type Step } from './handlers.ts';
-import { type IndexRead, Model, type Outcome } from './model.ts';
+import { type Backup, type IndexRead, Model, type Outcome } from './model.ts';
+import { tenantOf, wholeKeyOf } from './tenant-keys.ts';
 import { difference, LATE_MS, type Span } from './tolerance.ts';
 
 /** How long messages may take, including a change of leader. */
@@ -30,8 +31,10 @@ interface Options {
 interface Handle {
   propose(key: string, command: unknown, options: object): Promise<unknown>;
   read(key: string, query: unknown): Promise<unknown>;
+  dropPartition(name: string): Promise<unknown>;
+  restorePartition(name: string, file: string): Promise<unknown>;
   index(name: string): {
-    list(parts: unknown[], bounds: object): AsyncIterable<{ cursor: string }>;
+    list(parts: unknown[], bounds: object): AsyncIterable<{ cursor: string; key: string }>;
     count(parts: unknown[], bounds: object): Promise<number>;
   };
 }
@@ -41,7 +44,7 @@ type Call = (node: Node & Handle) => Promise<unknown>;
 const sorted = <Item>(items: Item[], by: (item: Item) => unknown = JSON.stringify): Item[] =>
   items.toSorted((one, other) => `${by(one)}`.localeCompare(`${by(other)}`, 'en'));
 /** Only the jobs of one sender have an order. */
-const byScope = (jobs: Job[]): Job[] => sorted(jobs, ({ scope }) => scope);
+const byScope = <One extends Job>(jobs: One[]): One[] => sorted(jobs, ({ scope }) => scope);
 
 async function outcomeOf(reply: Promise<unknown>): Promise<Outcome> {
   try {
@@ -79,8 +82,17 @@ export class Callers {
     return 20 + 10 * this.#operator.network.latencyMs;
   }
 
+  /** Returns the key at which callers reach a routing key of the model. */
+  #routeOf(key: string): string {
+    return this.#generator.has('tenants') ? wholeKeyOf(key) : key;
+  }
+
   async sleepUntil(time: number): Promise<void> {
-    if (time > this.#now()) await this.#operator.around.world.sleep(time - this.#now());
+    const [ms, { world }] = [time - this.#now(), this.#operator.around];
+    if (ms <= 0) return;
+    // The window of a deadline can be long, and waiting for its end is no hang.
+    world.deadline.time += ms;
+    await world.sleep(ms);
   }
 
   /** Waits until no deadline can pass within the next `ms`. */
@@ -135,7 +147,7 @@ export class Callers {
   async #propose(key: string, command: Input, options: Options = {}): Promise<void> {
     await this.#write(
       `propose to ${key} ${JSON.stringify({ ...options, ...command.handler })}`,
-      (node) => outcomeOf(node.propose(key, command, options)),
+      (node) => outcomeOf(node.propose(this.#routeOf(key), command, options)),
       (model) => model.propose(key, command, options),
     );
     if (command.handler.steps.some((step) => step.do === 'enqueue' && step.delayMs > 0))
@@ -206,9 +218,10 @@ export class Callers {
       const node = host.node as unknown as Handle | undefined;
       if (node === undefined) continue;
       const actual = await host
-        .execute(() => outcomeOf(node.propose(key, command, { ...options, timeout: 1000 })))
+        .execute(() => outcomeOf(node.propose(this.#routeOf(key), command, { ...options, timeout: 1000 })))
         .catch((error: unknown) => (error instanceof Killed ? { code: 'killed' } : Promise.reject(error)));
-      if ('code' in actual && isExplained(actual.code)) this.#operator.tally('retries');
+      if ('code' in actual && (isExplained(actual.code) || actual.code === 'ERR_SYNOD_DISK_FULL'))
+        this.#operator.tally('retries');
       else
         return () =>
           this.#write(
@@ -219,13 +232,35 @@ export class Callers {
     }
   }
 
+  dropTenant(tenant: string): Promise<void> {
+    return this.#write(
+      `drop the tenant ${tenant}`,
+      async (node) => void (await node.dropPartition(tenant)),
+      (model) => model.dropTenant(tenant),
+      10 * this.callMs,
+    );
+  }
+
+  /** `file` is the backup's entry on a simulated disk. */
+  async restoreTenant(tenant: string, file: Host['backup'], backup: Backup): Promise<void> {
+    const { members, around } = this.#operator;
+    for (const host of members) host.backup = file;
+    around.trace(`restore the tenant ${tenant}`);
+    const { span } = await this.#call(
+      (node) => node.restorePartition(tenant, members[0].paths.backup),
+      20 * this.callMs,
+    );
+    this.model.at(span).restoreTenant(tenant, backup, span);
+    this.startedUpAt = span.to + LATE_MS;
+  }
+
   async #failingQuery(): Promise<void> {
     const fails = this.#generator.mistake();
     if (fails === undefined) return;
     const query = { prefix: '', fails };
     await this.#read(
       `a query that throws a ${fails}`,
-      (node) => outcomeOf(node.read(KEYS[0], query)),
+      (node) => outcomeOf(node.read(this.#routeOf(KEYS[0]), query)),
       (model) => model.read(KEYS[0], query),
     );
     await this.#expectWarnings();
@@ -297,7 +332,9 @@ export class Callers {
       const timer = prng.pick(timers);
       const settle: Call = async (node) => {
         const all = await Array.fromAsync(failedTimers(node).list());
-        return failedTimers(node)[how](`${all.find(({ key, name }) => key === timer.key && name === timer.name)?.id}`);
+        return failedTimers(node)[how](
+          `${all.find(({ key, name }) => tenantOf(key) === timer.key && name === timer.name)?.id}`,
+        );
       };
       await this.#write(`${how} the timer ${timer.name} of ${timer.key}`, settle, (model) =>
         model.settleTimer(timer, how),
@@ -307,7 +344,8 @@ export class Callers {
       const settle: Call = async (node) => {
         const all = await Array.fromAsync(failedMessages(node).list());
         const found = all.find(
-          ({ from, to, command, error }) => !difference({ from, to, command, code: error.code }, message),
+          ({ from, to, command, error }) =>
+            !difference({ from: tenantOf(from), to: tenantOf(to), command, code: error.code }, message),
         );
         return failedMessages(node)[how](`${found?.id}`);
       };
@@ -324,7 +362,8 @@ export class Callers {
     const ends = prng.pick([[], [], ['from'], ['to'], ['to'], ['from', 'to']]);
     // The first part is mostly a string.
     const bound = () => prng.pick(parts.length === 0 && prng.chance(0.8) ? ['', 'B', 'b'] : BOUNDS);
-    return { name, parts, bounds: Object.fromEntries(ends.map((end) => [end, bound()])) };
+    const tenant = this.#generator.has('tenants') ? prng.pick(KEYS) : undefined;
+    return { name, tenant, parts, bounds: Object.fromEntries(ends.map((end) => [end, bound()])) };
   }
 
   /** The reads of the values, the store's keys and an index, and what they must return. */
@@ -337,12 +376,16 @@ export class Callers {
         const [entry, ttlMs] = await Promise.all([kv(node).get(key), kv(node).ttl(key)]);
         return { value: entry?.value, ttlMs };
       };
-      const ofIndex = ({ name, parts, bounds }: IndexRead) => {
-        const listed = Array.fromAsync(node.index(name).list(parts, bounds), ({ cursor: _cursor, ...entry }) => entry);
+      const ofIndex = ({ name, tenant, parts: own, bounds }: IndexRead) => {
+        const parts = tenant === undefined ? own : [tenant, ...own];
+        const listed = Array.fromAsync(node.index(name).list(parts, bounds), ({ cursor: _cursor, ...entry }) => ({
+          ...entry,
+          key: tenantOf(entry.key),
+        }));
         return Promise.all([listed, node.index(name).count(parts, bounds)].map(outcomeOf));
       };
       const [values, store, indexes] = await Promise.all([
-        Promise.all(KEYS.map((key) => outcomeOf(node.read(key, { prefix: OWN })))),
+        Promise.all(KEYS.map((key) => outcomeOf(node.read(this.#routeOf(key), { prefix: OWN })))),
         usesStore && Promise.all(KEYS.map(ofStore)),
         Promise.all(ranges.map(ofIndex)),
       ]);
@@ -391,7 +434,7 @@ export class Callers {
     await this.auditTime();
     await this.#read(
       'the effects of messages',
-      (node) => Promise.all(KEYS.map((key) => outcomeOf(node.read(key, { prefix: MAIL })))),
+      (node) => Promise.all(KEYS.map((key) => outcomeOf(node.read(this.#routeOf(key), { prefix: MAIL })))),
       (model) => KEYS.map((key) => model.read(key, { prefix: MAIL })),
       DELIVERY_MS,
     );
@@ -409,9 +452,15 @@ export class Callers {
   }
 
   async #auditJobs(): Promise<void> {
-    const list: Call = async (node) =>
-      byScope(await Array.fromAsync(queue<Job>(node, QUEUE).waiting(), ({ value }) => value));
-    await this.#read('the waiting jobs', list, ({ jobs }) => byScope(jobs.waiting), DELIVERY_MS);
+    let listed: (Job & { id: string })[] = [];
+    const list: Call = async (node) => {
+      listed = byScope(await Array.fromAsync(queue<Job>(node, QUEUE).waiting(), ({ value, id }) => ({ ...value, id })));
+      return listed;
+    };
+    const waiting = () => sorted(this.model.jobs.waiting, ({ job }) => job.scope);
+    const expect = () => waiting().map(({ job, id }, at) => ({ ...job, id: id ?? listed[at]?.id }));
+    await this.#read('the waiting jobs', list, expect, DELIVERY_MS);
+    for (const [at, job] of waiting().entries()) job.id = listed[at].id;
     await this.#read(
       'the number of delayed jobs',
       (node) => queue(node, QUEUE).delayed(),
@@ -422,10 +471,14 @@ export class Callers {
   #auditFailures(): Promise<void> {
     const list: Call = async (node) => {
       const [timers, messages] = await Promise.all([
-        Array.fromAsync(failedTimers(node).list(), ({ key, name, error }) => ({ key, name, code: error.code })),
+        Array.fromAsync(failedTimers(node).list(), ({ key, name, error }) => ({
+          key: tenantOf(key),
+          name,
+          code: error.code,
+        })),
         Array.fromAsync(failedMessages(node).list(), ({ from, to, command, error }) => ({
-          from,
-          to,
+          from: tenantOf(from),
+          to: tenantOf(to),
           command,
           code: error.code,
         })),

@@ -3,11 +3,14 @@
  * take over. A long stop is a step of all wall clocks, so it costs no simulated time.
  */
 import type { Node } from '../../../../src/handles/node.ts';
+import { holdUp, onStep } from '../episodes/reshard-episode.ts';
+import { FullDisks } from '../harness/full-disks.ts';
 import type { Host } from '../harness/host.ts';
-import type { Operator } from '../harness/operator.ts';
+import { idsOf, type Operator } from '../harness/operator.ts';
 import type { Process } from '../system/world.ts';
 import type { Callers } from './callers.ts';
-import { HOUR_MS } from './generator.ts';
+import { HOUR_MS, KEYS } from './generator.ts';
+import type { Backup } from './model.ts';
 import { CHANGE_MS, FAILOVER_MS, LATE_MS } from './tolerance.ts';
 
 export interface Scene {
@@ -24,12 +27,17 @@ export interface Scene {
 interface Episode {
   weight: number;
   needsMajority?: boolean;
+  needsTenants?: boolean;
   run(scene: Scene): Promise<void>;
 }
 
 /** Longer than the distance between two calendars in the log. */
 const CALENDAR_MS = 1300;
 const SHARDS_MAX = 3;
+/** Far longer than all changes of leader in an episode may postpone a delay. */
+const OUTAGE_MS = 25_000;
+/** Nodes give up a pause after 20 s without progress. */
+const PAUSE_MS = 18_000;
 
 /** Allows for one new leader in each shard, until the cluster is ready. */
 function allowChange({ callers, expectsLeader }: Scene, lateMs: number): void {
@@ -107,7 +115,8 @@ async function restart(operator: Operator, host: Host): Promise<void> {
 const otherShards = ({ prng, around }: Operator): number =>
   prng.pick([1, 2, 3].filter((count) => count !== around.settings.shards));
 
-async function reshard(scene: Scene, how: true | 'rolling'): Promise<void> {
+/** `onDeployed` is called when the last node has got its new settings. */
+async function reshard(scene: Scene, how: true | 'rolling', onDeployed = async (): Promise<void> => {}): Promise<void> {
   const { operator } = scene;
   const shards = otherShards(operator);
   operator.around.settings.shards = shards;
@@ -125,36 +134,130 @@ async function reshard(scene: Scene, how: true | 'rolling'): Promise<void> {
     allowChange(scene, CHANGE_MS);
     await startAll(scene);
   }
+  await onDeployed();
   await operator.until('all nodes are resharded', () =>
     operator.members.every(({ node }) => node?.status().shards.length === shards && !node.status().reshard?.isPaused),
   );
+}
+
+async function backUp({ operator, callers, now }: Scene): Promise<{ file: Host['backup']; backup: Backup }> {
+  const source = operator.prng.pick(operator.members);
+  await callers.sleepUntil(callers.jobsArriveAt);
+  await callers.clear(10 * callers.callMs);
+  const from = now();
+  await operator.until(`node ${source.id} is backed up`, () => source.backUp());
+  return { file: source.backup, backup: callers.model.at({ from, to: now() }).backUp() };
 }
 
 /** The calls after the backup are lost, and the age of the backup is downtime. */
 async function restore(scene: Scene): Promise<void> {
   const { operator, callers, now } = scene;
   const { prng, around } = operator;
-  const source = prng.pick(operator.members);
-  await callers.sleepUntil(callers.jobsArriveAt);
-  await callers.clear(10 * callers.callMs);
-  const from = now();
-  await operator.until(`node ${source.id} is backed up`, () => source.backUp());
-  const [restoreModel, stepMs] = [callers.model.at({ from, to: now() }).backUp(), around.world.wallStepMs];
+  const { file, backup } = await backUp(scene);
+  const stepMs = around.world.wallStepMs;
   if (prng.chance(0.5)) await callers.any();
   await operator.stop(operator.members);
-  restoreModel();
+  callers.model.restore(backup);
   const shards = prng.chance(0.5) ? otherShards(operator) : undefined;
   if (shards !== undefined) operator.count('restore with other shards');
   around.settings.shards = shards ?? (around.settings.shards as number);
   if (prng.chance(0.5)) skipTime(scene);
   for (const host of scene.found(prng.pick([1, 1, 1, 3]), false)) {
-    host.backup = source.backup;
+    host.backup = file;
     await host.runTool({ name: 'restore', ...(shards && { shards, machine: host.machine }) });
   }
   allowChange(scene, CHANGE_MS);
   await startAll(scene);
   await ready(scene);
-  callers.endOutage({ from, to: now() }, around.world.wallStepMs - stepMs);
+  callers.endOutage({ from: backup.span.from, to: now() }, around.world.wallStepMs - stepMs);
+}
+
+/** One tenant goes back to a backup, which may be hours old, and have other shards. Its jobs may have run since. */
+async function restoreTenant(scene: Scene): Promise<void> {
+  const { operator, callers } = scene;
+  const { prng } = operator;
+  const tenant = prng.pick(KEYS);
+  const enqueue = () =>
+    callers.proposeSteps(prng.chance(0.8) ? tenant : prng.pick(KEYS), { do: 'enqueue', delayMs: 0 });
+  // A backup without the tenant would be refused.
+  await callers.proposeSteps(tenant);
+  for (let jobs = prng.range(0, 3); jobs > 0; jobs--) await enqueue();
+  // A message between tenants that is under way at a backup or restore has no one right outcome.
+  await callers.audit();
+  const { file, backup } = await backUp(scene);
+  if (callers.usesStore && prng.chance(0.5)) await callers.takeJobs();
+  for (let calls = prng.range(0, 5); calls > 0; calls--) await (prng.chance(0.4) ? enqueue() : callers.any());
+  const meanwhile = prng.pick([undefined, undefined, 'full stop', 'full stop', 'resharding'] as const);
+  if (meanwhile !== undefined) await EPISODES[meanwhile].run(scene);
+  await callers.sleepUntil(callers.jobsArriveAt);
+  await callers.audit();
+  if (prng.chance(0.2)) {
+    operator.count('drop before a restore');
+    await callers.dropTenant(tenant);
+    await callers.audit();
+  }
+  await callers.restoreTenant(tenant, file, backup);
+}
+
+/** A member is stuck or down in the last steps of a rolling resharding, or all members are, so the pause is long. */
+function longPause(scene: Scene): Promise<void> {
+  const { operator } = scene;
+  const { prng, members, around } = operator;
+  const [step, how] = [
+    prng.pick(['recover', 'read', 'write', 'prepare', 'switch'] as const),
+    prng.pick(['stuck', 'killed']),
+  ];
+  const hit = prng.chance(0.5) ? members : [prng.pick(members)];
+  let hasBegun = false;
+  const strike = (host: Host): void => {
+    hasBegun = true;
+    if (how === 'stuck') holdUp(operator, host, 'stuck application', PAUSE_MS);
+    else host.kill();
+  };
+  const wait = async (): Promise<void> => {
+    for (const host of hit) onStep(host, step, () => strike(host));
+    await operator.until(`the pause reaches the step ${step}`, () => hasBegun);
+    around.trace(`${hit.length} nodes are ${how} in the step ${step}`);
+    await around.world.sleep(PAUSE_MS);
+    for (const host of hit) host.onLog = undefined;
+    for (const host of hit) if (host.process === undefined) host.start();
+  };
+  return disrupt(scene, FAILOVER_MS, () => reshard(scene, 'rolling', wait));
+}
+
+/** No majority can write for long, while a leader may be lost. The nodes then get space, with or without a restart in turn. */
+function fullDisks(scene: Scene): Promise<void> {
+  const { operator } = scene;
+  const { prng, members, around } = operator;
+  return disrupt(scene, FAILOVER_MS, async () => {
+    const { leader } = leaderOf(operator);
+    const full = members.length === 1 || prng.chance(0.6) ? members : members.filter((host) => host !== leader);
+    around.trace(`the disks of the nodes ${idsOf(full)} are full`);
+    using disks = new FullDisks(around.world);
+    for (const { process } of full) disks.add(process);
+    const end = scene.now() + OUTAGE_MS;
+    await operator.until('the outage is over', () => scene.now() >= end);
+    if (members.length > 1 && prng.chance(0.5)) {
+      operator.count('loss of the leader on full disks');
+      await leader.stop('kill');
+      allowChange(scene, FAILOVER_MS);
+      await operator.idle(2 * FAILOVER_MS);
+      leader.start();
+    }
+    const isRestarted = prng.chance(0.6);
+    if (isRestarted) operator.count('restarts in turn after full disks');
+    for (const host of operator.shuffled(full)) {
+      if (isRestarted) {
+        await operator.stop([host]);
+        allowChange(scene, CHANGE_MS);
+        host.start();
+      } else disks.delete(host.process);
+      await operator.idle(prng.pick([300, 4000]));
+    }
+    await operator.until('the disks take writes', () =>
+      members.every(({ node }) => node?.status().workers.every(({ log }) => log !== 'full') === true),
+    );
+  });
 }
 
 /** A majority runs throughout each of these. */
@@ -204,7 +307,12 @@ async function wrongClocks(scene: Scene): Promise<void> {
     for (const { id } of members) if (prng.chance(0.7)) skewsMs.set(id, Math.round(limitMs * (2 * prng.float() - 1)));
     around.trace(`the clocks are off by ${JSON.stringify([...skewsMs])}`);
     await operator.idle(prng.pick([0, CALENDAR_MS]));
-    if (members.length > 1) await (prng.chance(0.85) ? minorityFault : rollingResharding)(scene);
+    if (members.length > 1 && date() > now() + HOUR_MS && prng.chance(0.15)) {
+      operator.count('long outage with wrong clocks');
+      // If the new leader's clock is behind, the outage may not count. A clock that is ahead must end nothing early.
+      callers.model.postpone(2 * OUTAGE_MS);
+      await prng.pick([longPause, fullDisks])(scene);
+    } else if (members.length > 1) await (prng.chance(0.85) ? minorityFault : rollingResharding)(scene);
     // A restarted node gets its shards back after two seconds.
     await operator.idle(prng.pick([0, 4000]));
     await callers.auditTime(false);
@@ -223,6 +331,9 @@ export const EPISODES: Readonly<Record<string, Episode>> = {
   restore: { weight: 2, run: restore },
   resharding: { weight: 1, run: (scene) => disrupt(scene, CHANGE_MS, () => reshard(scene, true)) },
   'rolling resharding': { weight: 1, needsMajority: true, run: rollingResharding },
+  'long pause of a resharding': { weight: 2, needsMajority: true, run: longPause },
+  'full disks': { weight: 2, run: fullDisks },
+  'restore of a tenant': { weight: 12, needsTenants: true, run: restoreTenant },
   'fault of a minority': { weight: 2, needsMajority: true, run: minorityFault },
   'wrong clocks': { weight: 4, run: wrongClocks },
   'loss of the majority': {

@@ -16,7 +16,7 @@ const UNSORTABLE = [['paid'], { amount: 1 }];
 export const FEATURES = [
   ...['times to live', 'timers', 'repeating timers', 'dates', 'short delays', 'ids', 'messages', 'replies', 'jobs'],
   ...['refusals', 'bugs', 'unhandled replies', 'unsortable values', 'rate limits', 'locks', 'unequal clocks'],
-  ...['indexes', 'large commands', 'many failed timers', 'three nodes'],
+  ...['indexes', 'large commands', 'many failed timers', 'three nodes', 'tenants'],
 ] as const;
 export type Feature = (typeof FEATURES)[number];
 

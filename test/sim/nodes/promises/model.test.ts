@@ -54,9 +54,30 @@ test('time passes in a stop', () =>
 
 test('wrong clocks end nothing early while a majority runs', () =>
   expectAgreement(
-    effort(6, 50),
+    effort(8, 50),
     { always: ['times to live', 'three nodes'], without: [...COSTLY, ...episodesBut('wrong clocks')] },
     ['restart of the leader'],
+  ));
+
+test('the pause of a resharding is downtime', () =>
+  expectAgreement(
+    effort(2, 30),
+    { always: ['times to live', 'three nodes'], without: [...COSTLY, ...episodesBut('long pause of a resharding')] },
+    ['long pause of a resharding'],
+  ));
+
+test('full disks are downtime, also across changes of leader and restarts in turn', () =>
+  expectAgreement(
+    effort(4, 30),
+    { always: ['times to live', 'three nodes'], without: [...COSTLY, ...episodesBut('full disks')] },
+    ['loss of the leader on full disks', 'restarts in turn after full disks'],
+  ));
+
+test('a restored tenant has the jobs of its backup, and the others keep theirs', () =>
+  expectAgreement(
+    effort(6, 50),
+    { always: ['tenants', 'jobs'], without: [...COSTLY, ...episodesBut('restore of a tenant')] },
+    ['restores that bring back a finished job', 'restores that delete a later job'],
   ));
 
 test('a huge command and many failed timers harm nobody else', () =>

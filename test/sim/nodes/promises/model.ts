@@ -33,8 +33,24 @@ export type Outcome = { reply: unknown } | { code: string; machineCode?: unknown
 /** A read of an index. A bound limits the part that follows `parts`. */
 export interface IndexRead {
   name: keyof typeof machine.indexes;
+  /** With tenants, the read covers only this one. */
+  tenant?: string | undefined;
   parts: unknown[];
   bounds: { from?: unknown; to?: unknown };
+}
+
+export interface QueuedJob {
+  job: Job;
+  /** The routing key whose handler has enqueued it. */
+  owner?: string;
+  /** Synod chooses it, so it is unknown until a caller has seen it. It then never changes. */
+  id?: string;
+  ends?: Deadline | undefined;
+}
+
+export interface Backup {
+  data: Data;
+  span: Span;
 }
 
 /** All that a backup holds. The keys of the maps are made by `slot`. */
@@ -47,8 +63,8 @@ class Data {
   readonly buckets = new Map<string, Span>();
   readonly locks = new Set<string>();
   readonly bugs = new Set<string>();
-  readonly failedMessages: (Message & { code: unknown })[] = [];
-  jobs: { job: Job; ends?: Deadline | undefined }[] = [];
+  failedMessages: (Message & { code: unknown })[] = [];
+  jobs: QueuedJob[] = [];
 }
 
 class Refusal extends Error {}
@@ -131,12 +147,47 @@ export class Model {
     }
   }
 
-  /** Returns the function that restores the present data. */
-  backUp(): () => void {
-    const data = structuredClone(this.#data);
-    return () => {
-      this.#data = data;
-    };
+  backUp(): Backup {
+    return { data: structuredClone(this.#data), span: this.#now };
+  }
+
+  restore({ data }: Backup): void {
+    this.#data = data;
+  }
+
+  /** Deletes all of a tenant but its jobs, which still run. */
+  dropTenant(tenant: string): void {
+    const data = this.#data;
+    for (const map of [data.values, data.timers, data.ids])
+      for (const name of map.keys()) if (name.startsWith(slot(tenant, ''))) map.delete(name);
+    data.failedMessages = data.failedMessages.filter(({ from }) => from !== tenant);
+  }
+
+  /**
+   * Replaces all of a tenant, also its jobs, and nothing of any other. The backup's age is downtime, which may postpone a
+   * delay as a start does. Ids keep the time that they had left.
+   */
+  restoreTenant(tenant: string, backup: Backup, span: Span): void {
+    const [data, old] = [this.#data, structuredClone(backup.data)];
+    const isOwn = ([name]: [string, unknown]): boolean => name.startsWith(slot(tenant, ''));
+    const [values, timers] = [[...old.values].filter(isOwn), [...old.timers].filter(isOwn)];
+    const [jobs, undone] = [old, data].map(({ jobs }) => jobs.filter(({ owner }) => owner === tenant));
+    this.dropTenant(tenant);
+    for (const [name, entry] of values) data.values.set(name, entry);
+    for (const [name, entry] of timers) data.timers.set(name, entry);
+    for (const [name, entry] of [...old.ids].filter(isOwn)) {
+      entry.ends.from += span.from - backup.span.to;
+      entry.ends.to += span.to - backup.span.from + CHANGE_MS;
+      data.ids.set(name, entry);
+    }
+    data.failedMessages.push(...old.failedMessages.filter(({ from }) => from === tenant));
+    data.jobs = [...data.jobs.filter(({ owner }) => owner !== tenant), ...jobs];
+    for (const { ends } of [...[...values, ...timers].map(([, entry]) => entry), ...jobs])
+      if (ends?.isDate === false) ends.to += CHANGE_MS;
+    this.#resumed = { from: span.from, to: span.to + LATE_MS };
+    const lacks = (list: QueuedJob[]) => (one: QueuedJob) => list.every(({ job }) => job.label !== one.job.label);
+    if (jobs.some(lacks(undone))) this.#count('restores that bring back a finished job');
+    if (undone.some(lacks(jobs))) this.#count('restores that delete a later job');
   }
 
   #deadline(when: number | Date): Deadline {
@@ -226,7 +277,7 @@ export class Model {
         charge(JSON.stringify(job).length, true);
         // The delay begins when the job reaches its queue.
         const ends = delayMs > 0 ? this.#deadline(delayMs) : undefined;
-        jobs.push({ job: job as Job, ends: ends && { ...ends, to: ends.to + LATE_MS } });
+        jobs.push({ job: job as Job, owner: key, ends: ends && { ...ends, to: ends.to + LATE_MS } });
       },
     });
     for (const map of [values, timers]) map.clear();
@@ -345,9 +396,10 @@ export class Model {
   }
 
   /** A range with one bound stays within that bound's type. A read that could not mean what it says is refused. */
-  index({ name, parts, bounds: { from, to } }: IndexRead, method: 'list' | 'count'): Outcome {
+  index({ name, tenant, parts, bounds: { from, to } }: IndexRead, method: 'list' | 'count'): Outcome {
     const refused = { code: 'ERR_SYNOD_KEY' };
     let { found, throwing } = this.#entries(name);
+    found = found.filter(({ entry }) => entry.key === (tenant ?? entry.key));
     const lacksType = (given: unknown, at: number): boolean => {
       const ranks = found.map(({ parts }) => rankOf(parts[at])).filter((rank) => rank >= 0);
       return ranks.length > 0 && !ranks.includes(rankOf(given));
@@ -416,9 +468,9 @@ export class Model {
     this.#data.jobs.push({ job, ends: delayMs > 0 ? this.#deadline(delayMs) : undefined });
   }
 
-  get jobs(): { waiting: Job[]; delayed: number } {
+  get jobs(): { waiting: QueuedJob[]; delayed: number } {
     const { jobs } = this.#data;
-    return { waiting: jobs.map(({ job }) => job), delayed: jobs.filter(({ ends }) => ends !== undefined).length };
+    return { waiting: [...jobs], delayed: jobs.filter(({ ends }) => ends !== undefined).length };
   }
 
   /** A consumer gets each job that is due, once. */

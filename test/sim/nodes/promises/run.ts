@@ -6,6 +6,8 @@
 import { fileURLToPath } from 'node:url';
 import type { NodeOptions } from '../../../../src/config/index.ts';
 import type { Node } from '../../../../src/handles/node.ts';
+import { loadHostedMachine } from '../../../../src/machine/hosting/load.ts';
+import '../../../../src/backup/partition-source.ts';
 import { serveBatch } from '../harness/batches.ts';
 import { Host } from '../harness/host.ts';
 import type { Operator } from '../harness/operator.ts';
@@ -37,10 +39,14 @@ const SETTINGS: NodeOptions = {
   machine: new URL('../machines/generated-machine.js', import.meta.url).href,
   ...{ payloadBytesMax: 1 << 16, laneBytes: 1 << 18 },
 };
+const TENANTS_MACHINE = new URL('../machines/generated-tenants-machine.js', import.meta.url).href;
+// Loading takes real time, so it happens before time becomes virtual.
+await loadHostedMachine(TENANTS_MACHINE);
 /** The share of the runs that have a feature. Two of them cost as much as several runs. */
 const SHARES: Record<string, number> = {
   timers: 0.9,
   'three nodes': 0.5,
+  tenants: 0.3,
   'large commands': 0.02,
   'many failed timers': 0.02,
 };
@@ -86,6 +92,7 @@ class Comparison implements Scene {
     this.#generator = new Generator(prng.fork('handlers'), new Set(features), this.now);
     this.callers = new Callers(operator, this.#generator, this.now, seed % 2 === 0);
     around.trace(`features: ${features.join(', ')}`);
+    if (features.includes('tenants')) operator.machine = TENANTS_MACHINE;
     around.settings.shards = prng.pick([1, 1, 2, 2, 3]);
     around.createHost = (id, commandLine) => new WatchedHost(id, commandLine, around);
     around.world.shortIntervalMs = 100;
@@ -146,9 +153,11 @@ class Comparison implements Scene {
 
   async #episode(): Promise<void> {
     const { operator } = this;
-    const names = Object.entries(EPISODES).flatMap(([name, { weight, needsMajority }]) =>
-      this.#without.includes(name) || (needsMajority && operator.members.length < 3) ? [] : Array(weight).fill(name),
-    );
+    const names = Object.entries(EPISODES).flatMap(([name, { weight, needsMajority, needsTenants }]) => {
+      const isImpossible =
+        (needsMajority && operator.members.length < 3) || (needsTenants && !this.#generator.has('tenants'));
+      return isImpossible || this.#without.includes(name) ? [] : Array(weight).fill(name);
+    });
     if (names.length === 0) return;
     const name: string = operator.prng.pick(names);
     operator.count(name);
