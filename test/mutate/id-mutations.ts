@@ -8,7 +8,6 @@ const DROPS = 'machine/kv/dropped-partitions';
 const UNIT = ['unit/machine/kv/id-log'];
 const MODEL = ['property/ids'];
 const EARLY_BUILD = ['property/reshard-changes'];
-const UPGRADE = ['compatibility/stored-scenes.test'];
 
 const mutation = (file: string, find: string, replace: string, why: string, killers = UNIT): Mutation =>
   m(file, find, replace, `log of ids: ${why}`, killers);
@@ -28,7 +27,7 @@ export const ID_MUTATIONS: readonly Mutation[] = [
   mutation('machine/kv/records', '&& this.drops.hides(block) ? 0', '&& false ? 0', 'a dropped id answers'),
   mutation('machine/kv/idempotency', 'store.recordCount > 0', 'false', "the store's ids of 0.13 are lost", MODEL),
   mutation('machine/kv/idempotency', 'rules >= ID_LOG_FROM', 'true', 'the store logs ids beside 0.13', MODEL),
-  mutation(REQUESTS, 'store.recordCount > 0', 'rules < ID_LOG_FROM', 'an upgrade forgets the ids', UPGRADE),
+  mutation(REQUESTS, 'store.recordCount > 0', 'request.rules < ID_LOG_FROM', 'an upgrade forgets the ids', MODEL),
   mutation(REQUESTS, 'rules >= ID_LOG_FROM &&', '', 'a machine logs ids beside 0.13', MODEL),
   mutation(DROPS, '!this.skipsIds ||', '', 'an old log replays with other steps of a drop', MODEL),
   mutation(DROPS, 'store.routedRequests > 0', 'true', "a drop reads the store's ids", MODEL),
