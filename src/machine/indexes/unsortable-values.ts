@@ -19,8 +19,8 @@ const WARNINGS_MAX = 10;
 export class UnsortableValues {
   /** Describes the first such value. */
   first: string | undefined = undefined;
-  /** Describes the last value that was left out and logged. */
-  lastLeftOut: string | undefined = undefined;
+  /** Describes the last value that was left out and logged, or only the index if none was logged. */
+  lastLeftOut: string;
   readonly #name: string;
   readonly #warn: Warn;
   readonly #limit = new WarningLimit(WARNINGS_MAX);
@@ -30,6 +30,7 @@ export class UnsortableValues {
   constructor(name: string, warn: Warn) {
     this.#name = name;
     this.#warn = warn;
+    this.lastLeftOut = `the index ${quote(name)} leaves out a value for which by or the codec throws`;
   }
 
   get keys(): EntryTree | undefined {

@@ -121,4 +121,16 @@ test('unsortable parts fail no read that is ordered by an earlier part, on any p
   assert.equal(await list([], { from: 1, to: 1 }), []);
 });
 
+test("a test cluster's read names the index, also if the value that is left out was not logged", () => {
+  const host = new IndexedShards({ all: { of: 'v', by: ({ plan }) => [plan.dueAt] } }, 1);
+  const [replica] = host.replicas;
+  replica.indexes.checkReads();
+  for (const value of [{ plan: { dueAt: {} } }, {}]) {
+    host.put('draft', value);
+    replica.build();
+  }
+  const range = { from: new Uint8Array(0), to: new Uint8Array(0) };
+  assert.throws(() => replica.indexes.reader('all', range), /the index "all" leaves out a value/);
+});
+
 test.run();
