@@ -139,4 +139,21 @@ scripted('each restore and recovery begins a history that names its ancestors', 
   assert.ok(all.every(({ isKept }) => isKept));
 });
 
+scripted('nodes that are restored together have one new identity', 1, async (operator, [original]) => {
+  await write(original, 5);
+  const first = await backUp(original);
+  original.kill();
+  const { backup } = original;
+  const hosts = [1, 2, 3].map(() => Object.assign(operator.newHost({ members: [] }), { backup, hasClient: false }));
+  for (const host of hosts) await operator.runTool(host, { name: 'restore' });
+  operator.found(hosts, false);
+  await restart(operator, hosts);
+  const next = await backUp(hosts[2]);
+  assert.equal(
+    [next.isKept, typeof next.id, next.id === first.id, next.ancestors],
+    [true, 'number', false, [first.id]],
+  );
+  for (const host of hosts.slice(0, 2)) assert.equal(await backUp(host, hosts[2]), { ...next, isKept: false });
+});
+
 test.run();
