@@ -20,7 +20,7 @@ const MEMBERS: Readonly<Record<string, string>> = {
   HostedOptions: 'shards?',
   HostedBatch: 'rules',
   HostedStore:
-    'storeBytes storeHeldBytes storeHistoryBytes storeKeys storeRecords countStuckGroups takeEarliestDate extraPuts writtenBytes imageBytesMax trackChanges changes ageHistory historyDueMs',
+    'storeBytes storeHeldBytes storeHistoryBytes storeKeys storeRecords countStuckGroups isGroupCountBehind takeEarliestDate extraPuts writtenBytes imageBytesMax trackChanges changes ageHistory historyDueMs',
   WorkTimer: 'stride charge',
   HostedIndexes:
     'all isBuilding progress isBusy historyBytes restores reset checkReads? noteWrites noteKvCommand takeCause follow collect step setSuspended',

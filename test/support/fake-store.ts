@@ -8,6 +8,7 @@ export function fakeStore(members: Partial<HostedStore>): HostedStore {
     ...{ takeEarliestDate: zero, trackChanges: () => {}, imageBytesMax: Infinity, changes: () => undefined },
     ...{ storeRecords: zero, ageHistory: () => {}, historyDueMs: () => Infinity, writtenBytes: new Float64Array(1) },
     countStuckGroups: zero,
+    isGroupCountBehind: () => false,
     ...members,
   };
 }

@@ -44,6 +44,11 @@ export class StuckGroups {
     return this.#count;
   }
 
+  /** True unless a whole sweep has seen the store's present revision. */
+  isBehind({ revision }: KvRecords): boolean {
+    return this.#length > 0 || revision[0] !== this.#revision[0];
+  }
+
   /** Examines the next key, moves the position on, and returns its length, or 0 after the last queue. */
   #visit(store: KvHashTable): number {
     const key = this.#position;

@@ -207,7 +207,8 @@ export class GroupReporter {
     this.#divergences.get(group.groupId)?.tick(group.snapshots);
   };
 
-  #reportGroup({ groupId, driver, snapshots, isRunning, turn }: GroupRunner): void {
+  #reportGroup(group: GroupRunner): void {
+    const { groupId, driver, snapshots, isRunning, turn } = group;
     const status = this.statusOf(groupId);
     if (snapshots !== undefined) {
       status.setSnapshots(snapshots.figures);
@@ -215,7 +216,7 @@ export class GroupReporter {
     }
     const store = this.storeOf(groupId);
     for (let n = 0; n < turn.unreported; n++) if (store.tick()) snapshots?.request();
-    if (isRunning && driver.applier.isObservable) store.countStuckGroups(turn.unreported);
+    group.isCounting = isRunning && driver.applier.isObservable && store.countStuckGroups(turn.unreported);
     if (status.setMemoryShare((this.#machines.get(groupId) as HostedMachine).memoryShare())) this.#notifyClient();
     if (isRunning) status.setForked(driver.history.checkMismatch());
     if (isRunning) status.setVotesEnd(driver.votesEnd);

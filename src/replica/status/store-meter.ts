@@ -134,10 +134,13 @@ export class StoreMeter {
     return false;
   }
 
-  /** Continues the count of the stuck groups of jobs. The state must be observable. */
-  countStuckGroups(ticks: number): void {
-    const limit = Math.min(ticks, GROUP_TICKS_MAX) * GROUPS_PER_TICK;
-    this.#words[STATUS_STUCK_GROUPS_WORD] = this.#machine.store?.countStuckGroups(limit) ?? 0;
+  /** Continues the count of the stuck groups of jobs, and returns true if it must go on. The state must be observable. */
+  countStuckGroups(ticks: number): boolean {
+    const { store } = this.#machine;
+    // A shard with few groups finishes in its first report, which precedes its first tick.
+    const limit = Math.min(Math.max(ticks, 1), GROUP_TICKS_MAX) * GROUPS_PER_TICK;
+    this.#words[STATUS_STUCK_GROUPS_WORD] = store?.countStuckGroups(limit) ?? 0;
+    return store?.isGroupCountBehind() === true;
   }
 
   get bytes(): number {

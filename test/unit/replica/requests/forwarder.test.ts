@@ -116,6 +116,8 @@ test('a node with a waiting client keeps polling the group, however many frames 
   host.takeCompleted();
   cluster.ticks(300);
   assert.ok(group.isQuiet(true));
+  group.isCounting = true;
+  assert.not(group.isQuiet(true), 'a count of stuck groups keeps it active too');
 });
 
 test('a lost frame delays the command but does not lose it', () => {

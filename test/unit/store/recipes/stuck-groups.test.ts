@@ -129,6 +129,18 @@ test('the count and the listing agree on the groups whose first job has had ten 
   await fc.assert(property, { numRuns: 25 });
 });
 
+test('a count is behind until a whole sweep has seen the latest change', async () => {
+  const scene = new Scene();
+  const machine = scene.cluster.machines[0] as KvMachine;
+  const jobs = queue(scene.host, 'archive');
+  for (const group of 'abcdef') await jobs.add(0, { group });
+  machine.countStuckGroups(4);
+  await scene.crash('archive', 10);
+  let count = 0;
+  for (let calls = 0; calls < 20 && machine.isGroupCountBehind(); calls++) count = machine.countStuckGroups(1);
+  assert.equal([count, machine.isGroupCountBehind()], [6, false]);
+});
+
 test('the health summary warns of stuck groups', () => {
   const healthy = { level: 'ok', title: 'Healthy', problems: [] } as unknown as Verdict;
   const titleOf = (...counts: number[]): string =>
