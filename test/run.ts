@@ -268,6 +268,7 @@ function runFiles(files: string[], options: Options, totals: Totals, output: 'in
       totals.passed += event.passed;
       totals.failed += event.failed;
       totals.skipped += event.skipped;
+      if (event.failed > 0 && said.length > 0) console.log(`✘ ${file}, whose output follows at the end`);
       if (event.failed > 0) totals.failing.add(file);
       hasFailure ||= event.failed > 0;
       totals.cpuSeconds.set(file, (totals.cpuSeconds.get(file) ?? 0) + event.cpuSeconds - cpuSeconds);

@@ -369,7 +369,7 @@ export const MEMORY_PERCENT_MAX = 94;
  * The maximum memory of one kv shard, in bytes. A kv machine can address 2^31 four-byte words (8 GiB), and rejects
  * writes shortly before that memory is full.
  */
-export const SHARD_BYTES_MAX = (2 ** 33 * MEMORY_PERCENT_MAX) / 100;
+export const SHARD_BYTES_MAX = Math.floor((2 ** 33 * MEMORY_PERCENT_MAX) / 100);
 
 assert(ACCEPTOR_WINDOW_SLOTS >= 2 * WINDOW_SLOTS_MAX, 'acceptor window must hold two leader windows (S8)');
 assert(isPowerOfTwo(ACCEPTOR_WINDOW_SLOTS), 'slot windows must be powers of two, because they are indexed by mask');

@@ -42,9 +42,12 @@ function nearestSites(): CallSiteObject[] {
 const placeOf = ({ scriptName, lineNumber, columnNumber }: CallSiteObject): string =>
   `${scriptName}:${lineNumber}:${columnNumber}`;
 
+/** A method whose name is a number is the step of a migration. */
+const nameOf = (name: string): string => name.replace(/^\d+$/, 'migrations[$&]');
+
 /** The remedy precedes the path, because the report of a stopped shard is cut short. */
 const describe = ({ functionName }: CallSiteObject, own: CallSiteObject): string =>
-  `${functionName === '' ? 'A function' : `The function ${functionName}`} is async or makes a promise, but a machine must be ` +
+  `${functionName === '' ? 'A function' : `The function ${nameOf(functionName)}`} is async or makes a promise, but a machine must be ` +
   `synchronous. Remove async, await and then, or wrap a logger in unreplicated(). See ${own.scriptName}.`;
 
 /** The promises of one instance of a machine. */

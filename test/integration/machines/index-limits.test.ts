@@ -19,7 +19,7 @@ async function open(): Promise<{ db: Any; warnings: string[] } & AsyncDisposable
       index('byTitle')
         .list([], options)
         .map(({ key }) => key),
-    indexes: { byTitle: { of: 'title', by: (title: string) => [title.trim()] } },
+    indexes: { byTitle: { of: 'title', by: (title: string) => [typeof title === 'string' ? title : ({} as never)] } },
   });
   const machine = combineMachines({ name: 'tickets', version: 1, transactions: 'partitioned', kinds: { '': ticket } });
   const warnings: string[] = [];
@@ -59,7 +59,7 @@ test('a cursor from another partition is refused', async () => {
   assert.equal(await keysOf(db.index('byTitle').list([], { after })), ['{ab}x']);
 });
 
-test('a value for which by throws comes first in its partition, and subscriptions follow it', async () => {
+test('a value with a part that cannot be sorted comes first in its partition, and subscriptions follow it', async () => {
   await using all = await open();
   const { db, warnings } = all;
   const index = db.index('byTitle');

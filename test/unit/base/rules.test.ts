@@ -33,7 +33,7 @@ test('members agree on the lowest level, and on transactions only if all ask for
     others.forEach((rules, id) => void agreement.onHandshake(id, rules));
     return agreement.supportedBy([...others.keys()]);
   };
-  assert.equal([agreed(8, 8, 8), agreed(8, 8, 7), agreed(8, 8, 6), agreed(8, 7, 6), agreed(7, 8, 8)], [8, 7, 6, 5, 7]);
+  assert.equal([agreed(10, 10, 10), agreed(10, 10, 9), agreed(10, 10, 8), agreed(10, 9, 8), agreed(9, 10, 10)], [10, 9, 8, 7, 9]);
 });
 
 test.run();

@@ -44,6 +44,7 @@ test('a shard reports its leader, its preferred leader and the state of each rep
       error: 0,
       keys: 0,
       stateBytes: 0,
+      stuckGroups: 0,
       snapshot: {
         watermark: 7,
         bytes: 7,

@@ -18,7 +18,7 @@ test('idle shards reach the level, and keep it after a power cut from which one 
   const script = async (operator: Operator): Promise<void> => {
     const hosts = await startVoters(operator, 3);
     await operator.until('every shard has the level', () => hosts.every(isRaised));
-    for (const host of hosts) assert.is(await host.execute(async () => readNodeFile(host.paths.directory)?.format), 12);
+    for (const host of hosts) assert.is(await host.execute(async () => readNodeFile(host.paths.directory)?.format), 14);
     for (const host of hosts) host.kill(true);
     for (const host of hosts.slice(1)) await launch(operator, host);
     await operator.until('every shard has it again', () => hosts.slice(1).every(isRaised));

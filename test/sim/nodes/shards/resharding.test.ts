@@ -281,7 +281,7 @@ scripted('prepared members return to the old count if one has not prepared', asy
   );
   assert.equal(
     stored.map(({ format }) => format).sort(),
-    [12, 13],
+    [14, 15],
     'only one directory has the format of a prepared one',
   );
   for (const host of [first, second]) start(operator, host, {});
