@@ -57,9 +57,13 @@ export const SERVER_MUTATIONS: readonly Mutation[] = [
     'server: unread responses grow without bound',
     ['unit/server/http/transfer-budget.test'],
   ),
-  m('server/monitor/health', 'isApart || node.isUnreachable === true', 'false', 'server: a cut-off node advises restarts', [
-    'unit/server/monitor/health.test',
-  ]),
+  m(
+    'server/monitor/health',
+    'isApart || node.isUnreachable === true',
+    'false',
+    'server: a cut-off node advises restarts',
+    ['unit/server/monitor/health.test'],
+  ),
   m('server/monitor/faults', " && fault !== 'diverged'", '', 'server: the health summary names a diverged node twice', [
     'unit/server/monitor/health.test',
   ]),

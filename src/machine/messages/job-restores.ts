@@ -7,8 +7,8 @@
 
 import { json } from '../../api/codecs/codecs.ts';
 import { readUtf8 } from '../../base/utf8.ts';
-import { MESSAGE_PURGE, MESSAGE_RESTORED_JOB, type Message } from '../../wire/kv/message-format.ts';
 import { encodeScope } from '../../wire/kv/job-owners.ts';
+import { MESSAGE_PURGE, MESSAGE_RESTORED_JOB, type Message } from '../../wire/kv/message-format.ts';
 import { NAME_CHARACTERS_MAX } from '../../wire/kv/queue-jobs.ts';
 import type { Entry } from '../../wire/kv/restore-format.ts';
 import type { JobSender } from '../kv/restored-partitions.ts';

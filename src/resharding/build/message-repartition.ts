@@ -11,6 +11,7 @@ import { groupOfKey, tagOf } from '../../api/routing.ts';
 import { align } from '../../base/bits.ts';
 import { PLEASE_REPORT } from '../../base/errors.ts';
 import { MessageChannels, type MessageEntry } from '../../capture/message-channels.ts';
+import { encodeScope, readScope } from '../../wire/kv/job-owners.ts';
 import { IMAGE_RECORD_BYTES } from '../../wire/kv/layout.ts';
 import {
   channelKey,
@@ -30,7 +31,6 @@ import {
   RESERVED_FAILED,
   RESERVED_MESSAGE,
 } from '../../wire/kv/reserved-kinds.ts';
-import { encodeScope, readScope } from '../../wire/kv/job-owners.ts';
 import { cannotReshard } from '../refusals.ts';
 import { textOfKey } from './placement.ts';
 import { RECORD_REVISION } from './record-merge.ts';

@@ -80,7 +80,8 @@ async function write(): Promise<void> {
   if (form === 'cluster-deferred') await defer(first);
   await first.close();
   if (form === 'cluster-deferred') return kill();
-  if (form.endsWith('switching')) killAtSwitch(isNode ? 'node.json' : 'cluster.json', isNode ? [5, 7, 11, 13] : [4, 6, 10, 12]);
+  if (form.endsWith('switching'))
+    killAtSwitch(isNode ? 'node.json' : 'cluster.json', isNode ? [5, 7, 11, 13] : [4, 6, 10, 12]);
   const second = await open({ shards: 3, reshard: 'rolling' });
   // The writes during the build become edits of the new snapshots.
   while (second.status().shards.length < 3) await increment(second);

@@ -33,7 +33,10 @@ test('members agree on the lowest level, and on transactions only if all ask for
     others.forEach((rules, id) => void agreement.onHandshake(id, rules));
     return agreement.supportedBy([...others.keys()]);
   };
-  assert.equal([agreed(10, 10, 10), agreed(10, 10, 9), agreed(10, 10, 8), agreed(10, 9, 8), agreed(9, 10, 10)], [10, 9, 8, 7, 9]);
+  assert.equal(
+    [agreed(10, 10, 10), agreed(10, 10, 9), agreed(10, 10, 8), agreed(10, 9, 8), agreed(9, 10, 10)],
+    [10, 9, 8, 7, 9],
+  );
 });
 
 test.run();

@@ -58,7 +58,10 @@ test('a node of a later release is used, and one of an earlier release is refuse
 });
 
 test('over plain HTTP, a node of the previous release is refused too', async () => {
-  const older = createServer((_, response) => response.end(`{"shards":1,"level":${PROTOCOL_LEVEL - 1}}`)).listen(0, '127.0.0.1');
+  const older = createServer((_, response) => response.end(`{"shards":1,"level":${PROTOCOL_LEVEL - 1}}`)).listen(
+    0,
+    '127.0.0.1',
+  );
   await once(older, 'listening');
   await using client = openClient({ url: `http://127.0.0.1:${(older.address() as AddressInfo).port}` });
   await rejects(kv(client).put('key', 'value'), OUTDATED).finally(() => older.close());

@@ -302,11 +302,7 @@ test('a bad part sorts as null, a value whose by fails is left out, and the log 
     assert.match(warnings[0], why);
     assert.match(warnings[1], 'the value "v1" of "a"');
     replica.fill('a', 1);
-    assert.equal(replica.list('odd'), [
-      ...(isListed ? [['{a}v1', -1]] : []),
-      ['{a}v0', 0],
-      ['{a}v2', 2],
-    ]);
+    assert.equal(replica.list('odd'), [...(isListed ? [['{a}v1', -1]] : []), ['{a}v0', 0], ['{a}v2', 2]]);
     assert.equal(counts(), isListed ? [3, 1, 1] : [2, 0, 1]);
     replica.fill('a', 2);
     assert.equal(counts(), [3, 0, 0]);
