@@ -226,9 +226,17 @@ function longPause(scene: Scene): Promise<void> {
 }
 
 /** No majority can write for long, while a leader may be lost. The nodes then get space, with or without a restart in turn. */
-function fullDisks(scene: Scene): Promise<void> {
+function fullDisks(scene: Scene, hasWrongClocks = false): Promise<void> {
   const { operator } = scene;
   const { prng, members, around } = operator;
+  // Restarts that overlap are a full stop, whose length only the wall clocks can tell.
+  const start = async (host: Host): Promise<void> => {
+    host.start();
+    if (!hasWrongClocks) return;
+    const knowsLeaders = (): boolean => host.node?.status().shards.every(({ leader }) => leader > 0) === true;
+    await operator.until(`node ${host.id} knows its leaders`, knowsLeaders);
+    await around.world.sleep(CALENDAR_MS);
+  };
   return disrupt(scene, FAILOVER_MS, async () => {
     const { leader } = leaderOf(operator);
     const full = members.length === 1 || prng.chance(0.6) ? members : members.filter((host) => host !== leader);
@@ -242,7 +250,7 @@ function fullDisks(scene: Scene): Promise<void> {
       await leader.stop('kill');
       allowChange(scene, FAILOVER_MS);
       await operator.idle(2 * FAILOVER_MS);
-      leader.start();
+      await start(leader);
     }
     const isRestarted = prng.chance(0.6);
     if (isRestarted) operator.count('restarts in turn after full disks');
@@ -250,7 +258,7 @@ function fullDisks(scene: Scene): Promise<void> {
       if (isRestarted) {
         await operator.stop([host]);
         allowChange(scene, CHANGE_MS);
-        host.start();
+        await start(host);
       } else disks.delete(host.process);
       await operator.idle(prng.pick([300, 4000]));
     }
@@ -311,7 +319,7 @@ async function wrongClocks(scene: Scene): Promise<void> {
       operator.count('long outage with wrong clocks');
       // If the new leader's clock is behind, the outage may not count. A clock that is ahead must end nothing early.
       callers.model.postpone(2 * OUTAGE_MS);
-      await prng.pick([longPause, fullDisks])(scene);
+      await prng.pick([longPause, fullDisks])(scene, true);
     } else if (members.length > 1) await (prng.chance(0.85) ? minorityFault : rollingResharding)(scene);
     // A restarted node gets its shards back after two seconds.
     await operator.idle(prng.pick([0, 4000]));
