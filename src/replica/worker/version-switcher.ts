@@ -52,11 +52,15 @@ export class VersionSwitcher {
     return this.#historyId !== undefined && rules >= HISTORY_IDENTITY_FROM && history?.id === undefined;
   }
 
+  /** Callers rely on OLDEST_PEER_RULES, so those do not wait until the shard has the members that have agreed. */
+  #agreedRules(): number {
+    const { rules } = this.agreement;
+    return this.#hasAgreedMembers() ? rules : Math.min(rules, OLDEST_PEER_RULES);
+  }
+
   #isLevelDue(): boolean {
     const { applier } = this.#driver;
-    const { rules } = this.agreement;
-    if (includesRules(applier.version.rules, rules) || applier.isClosing) return false;
-    return rules <= OLDEST_PEER_RULES || this.#hasAgreedMembers();
+    return !includesRules(applier.version.rules, this.#agreedRules()) && !applier.isClosing;
   }
 
   /** True if all members have announced the very version that this worker has loaded. */
@@ -90,7 +94,7 @@ export class VersionSwitcher {
     const { state, quiescence } = this.#driver.replica;
     const { leadershipSerial } = state;
     const hasTerms = this.#driver.applier.version.rules >= TERMS_FROM;
-    const agreed = this.#isLevelDue() ? this.agreement.rules : this.#driver.applier.version.rules;
+    const agreed = this.#isLevelDue() ? this.#agreedRules() : this.#driver.applier.version.rules;
     const rules = hasTerms ? agreed : Math.min(agreed, TERMS_FROM);
     if (this.#raisedIn === leadershipSerial && includesRules(this.#raisedTo, rules)) return true;
     if (hasTerms && !time.open(false)) return false;
