@@ -2,46 +2,35 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { Node } from '../../../../src/handles/node.ts';
-import { WalWriter } from '../../../../src/storage/wal/writer.ts';
 import { kv } from '../../../../src/store/open.ts';
 import { effort } from '../../../support/effort.ts';
 import { holdUp, onStep } from '../episodes/reshard-episode.ts';
 import { expectToPass } from '../harness/expect.ts';
+import { FullDisks } from '../harness/full-disks.ts';
 import type { Host } from '../harness/host.ts';
 import type { Operator } from '../harness/operator.ts';
 import { launch, leaderFirst, shardAt, startVoters } from '../harness/scene.ts';
 import { seedsFrom } from '../harness/simulate.ts';
-import type { Process } from '../system/world.ts';
 
 const HOUR_MS = 3_600_000;
 const TTL_MS = 600_000;
 const STALL_MS = 20_000;
 /** What three changes of leader may add. */
 const LATE_MS = 7000;
-const WRITER = Object.getOwnPropertyDescriptors(WalWriter.prototype);
 
 const test = suite('sim nodes: stalls');
-test.after.each(() => void Object.defineProperties(WalWriter.prototype, WRITER));
+test.after.each(FullDisks.prototype[Symbol.dispose]);
 
 class Scene {
   readonly operator: Operator;
   readonly #stepMs: number;
-  /** The processes whose log has no room for a value. A restart ends that. */
-  readonly #full = new Set<Process | undefined>();
+  readonly #full: FullDisks;
   readonly #endsMs = new Map<string, [earliest: number, latest: number]>();
 
   constructor(operator: Operator, stepMs: number) {
     this.operator = operator;
     this.#stepMs = stepMs;
-    const isFull = (): boolean => this.#full.has(operator.around.world.current.process);
-    Object.defineProperties(WalWriter.prototype, {
-      isFull: { get: isFull },
-      stage: {
-        value(this: WalWriter, bytes: number) {
-          return isFull() ? -1 : WRITER.stage.value?.call(this, bytes);
-        },
-      },
-    });
+    this.#full = new FullDisks(operator.around.world);
   }
 
   fill(...hosts: Host[]): void {
