@@ -1,4 +1,4 @@
-/** Releases 0.6 to 0.13 wrote these fixtures through stored-messages-main.ts. They must never be regenerated. */
+/** Releases 0.6 to 0.14 wrote these fixtures through stored-messages-main.ts. They must never be regenerated. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { suite } from 'uvu';
@@ -15,7 +15,7 @@ const ENTRY = new URL('../../../src/index.js', import.meta.url).href;
 /** The number of the burst's timers that had their effect, as the writer printed it. */
 const FIRED_IN_06 = 557;
 
-const test = suite('messages stored by releases 0.6 to 0.13');
+const test = suite('messages stored by releases 0.6 to 0.14');
 const more = effort(test.skip, test);
 
 function open(scratch: MachineModules, form: string, change = {}, commit = 'd1b3956e') {
@@ -40,7 +40,8 @@ async function assertWhole(form: string, change = {}, commit?: string): Promise<
   assert.equal([await cluster.read('ann', 'paid'), await receipts()], [41, 4 * PAYEES.length]);
   const failed: unknown[] = [];
   for await (const { from, to, error } of failedMessages(cluster).list()) failed.push([from, to, error.code]);
-  assert.equal(failed, [['ann', 'closed', 'CLOSED']]);
+  // From 0.14 on, an error that does not come from `refusal` is a bug.
+  assert.equal(failed, [['ann', 'closed', commit === '343999b9' ? 'ERR_SYNOD_MACHINE_FAILED' : 'CLOSED']]);
 }
 
 test('after a kill, pending messages and timers have their effect once, and ids and failed messages remain', () =>
