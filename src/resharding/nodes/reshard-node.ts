@@ -96,6 +96,8 @@ export interface AttemptPorts {
 interface Cut {
   slots: Slot[];
   clocks: number[] | undefined;
+  /** Some member had reached those slots by this time, by `performance.now()`. */
+  reachedAtMs: number;
 }
 
 /** This node's part in one attempt. */
@@ -204,6 +206,7 @@ export class NodeResharding {
       return this.#decide(about);
     });
     if (!isCommitted) this.#progress.begin('abandon');
+    else if (cut !== undefined) this.servedAtMs = Math.min(this.servedAtMs, cut.reachedAtMs);
     if (isCommitted && this.#from === 1 && isSplit) coordinator.reporter.warn(SINGLE_SHARD_WARNING);
     return isCommitted;
   }
@@ -227,7 +230,11 @@ export class NodeResharding {
           `Node ${this.#config.id} was removed from the cluster. Do not start it again.`,
         );
       node.isCaptured = cut !== undefined && laggards(this.#report, answers).length === 0;
-      if (node.isCaptured) return { slots: cut as Slot[], clocks: this.#clocksIn(answers) };
+      if (node.isCaptured) {
+        // A member that was held up has seen these slots late, and would hide the pause from the next leader.
+        const idleMs = Math.max(0, ...answers.map((answer) => answer.about?.reshard?.idleMs ?? 0));
+        return { slots: cut as Slot[], clocks: this.#clocksIn(answers), reachedAtMs: performance.now() - idleMs };
+      }
       const absent = answers.filter((answer) => !asksAlike(answer.about, this.#report));
       if (node.isFrozen && absent.some((answer) => answer.about !== undefined)) return undefined;
       const obstacle = node.obstacle();
@@ -249,7 +256,7 @@ export class NodeResharding {
       if (node.early !== undefined) cut = undefined;
       if (slots.length < this.#from) continue;
       cut = slots;
-      this.#publish({ step: 'captured', attempt: attemptName(about.clusterId, nonces, cut) });
+      this.#publish({ step: 'captured', attempt: attemptName(about.clusterId, nonces, cut), idleMs: node.idleMs() });
       node.republish();
       const behind = laggards(this.#report, answers);
       if (behind.length > 0) this.#wait(behind, `${listOf('node', behind)} to capture the old shards`);

@@ -152,6 +152,12 @@ export class SourceNode {
     this.#noteService();
   }
 
+  /** Returns how long the shards have been seen at their present slots. */
+  idleMs(): number {
+    this.#noteService();
+    return Math.floor(performance.now() - this.servedAtMs);
+  }
+
   #noteService(): void {
     const { config, calls } = this.#coordinator;
     let slots = 0;

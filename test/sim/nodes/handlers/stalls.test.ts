@@ -11,6 +11,7 @@ import type { Host } from '../harness/host.ts';
 import type { Operator } from '../harness/operator.ts';
 import { launch, leaderFirst, shardAt, startVoters } from '../harness/scene.ts';
 import { seedsFrom } from '../harness/simulate.ts';
+import type { Process } from '../system/world.ts';
 
 const HOUR_MS = 3_600_000;
 const TTL_MS = 600_000;
@@ -181,6 +182,11 @@ const STALLS: Record<string, (scene: Scene, hosts: Host[]) => Promise<void>> = {
     await scene.operator.until('a member has crashed', () => isDown);
     await scene.wait();
     await launch(scene.operator, hosts[1]);
+    await awaitShards(scene, hosts);
+  },
+  async 'the pause of a resharding whose last slots one member sees late'(scene, hosts) {
+    await reshard(scene, hosts);
+    onStep(hosts[1], 'recover', () => holdUp(scene.operator, hosts[1], 'stuck application', STALL_MS - 2000));
     await awaitShards(scene, hosts);
   },
   async 'the pause of a resharding that a slow member holds up'(scene, hosts) {
