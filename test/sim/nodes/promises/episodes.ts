@@ -172,6 +172,21 @@ async function restore(scene: Scene): Promise<void> {
   callers.endOutage({ from: backup.span.from, to: now() }, around.world.wallStepMs - stepMs);
 }
 
+/**
+ * A message between tenants that is under way at a backup or restore has no one right outcome. An audit does not see one
+ * that is refused.
+ */
+async function settleMessages({ operator, callers, now }: Scene): Promise<void> {
+  await callers.audit();
+  // The status is as old as a shard's last turn.
+  await callers.sleepUntil(now() + LATE_MS);
+  await operator.until('no message is pending', () =>
+    operator.members.every(
+      ({ node }) => node?.status().shards.every(({ messages }) => messages?.pending === 0) === true,
+    ),
+  );
+}
+
 /** One tenant goes back to a backup, which may be hours old, and have other shards. Its jobs may have run since. */
 async function restoreTenant(scene: Scene): Promise<void> {
   const { operator, callers } = scene;
@@ -182,19 +197,18 @@ async function restoreTenant(scene: Scene): Promise<void> {
   // A backup without the tenant would be refused.
   await callers.proposeSteps(tenant);
   for (let jobs = prng.range(0, 3); jobs > 0; jobs--) await enqueue();
-  // A message between tenants that is under way at a backup or restore has no one right outcome.
-  await callers.audit();
+  await settleMessages(scene);
   const { file, backup } = await backUp(scene);
   if (callers.usesStore && prng.chance(0.5)) await callers.takeJobs();
   for (let calls = prng.range(0, 5); calls > 0; calls--) await (prng.chance(0.4) ? enqueue() : callers.any());
   const meanwhile = prng.pick([undefined, undefined, 'full stop', 'full stop', 'resharding'] as const);
   if (meanwhile !== undefined) await EPISODES[meanwhile].run(scene);
   await callers.sleepUntil(callers.jobsArriveAt);
-  await callers.audit();
+  await settleMessages(scene);
   if (prng.chance(0.2)) {
     operator.count('drop before a restore');
     await callers.dropTenant(tenant);
-    await callers.audit();
+    await settleMessages(scene);
   }
   await callers.restoreTenant(tenant, file, backup);
 }
