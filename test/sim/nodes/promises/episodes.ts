@@ -279,6 +279,8 @@ function fullDisks(scene: Scene, hasWrongClocks = false): Promise<void> {
     await operator.until('the disks take writes', () =>
       members.every(({ node }) => node?.status().workers.every(({ log }) => log !== 'full') === true),
     );
+    // The outage lasts until the leader has sent its waiting slot again, and a query's log time is as old until then.
+    await around.world.sleep(CALENDAR_MS);
   });
 }
 
