@@ -35,6 +35,7 @@ const open = (machine: Defined, slice?: TimeSlice): AppliedMachine =>
 function plainAccess(kv: EngineKv): object {
   const calls = new MachineCalls(kv);
   const access = {
+    restores: kv.direct.restores,
     get records() {
       return kv.direct.records;
     },
