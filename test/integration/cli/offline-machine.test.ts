@@ -37,7 +37,7 @@ async function start(options: Partial<NodeOptions>) {
 
 test('the output and the failing callbacks of a machine spoil neither an offline backup nor a recovery', async () => {
   const machine = define(
-    "state: 'store', query: (s) => s.get('n'), apply(s, n) { s.put('n', n); if (isMainThread) { console.log(n); writeSync(1, 'applied'); } if (n > 1) audit(); }",
+    "state: 'store', query: (s) => s.get('n'), apply(s, n) { s.put('n', n); if (isMainThread) { console.log(n); writeSync(1, 'applied'); } if (n > 1) queueMicrotask(audit); }",
     "import { writeSync } from 'node:fs'; import { isMainThread } from 'node:worker_threads'; const audit = async () => { await 0; throw new Error('no log server'); };",
   );
   const logger = { debug() {}, info() {}, warn() {}, error() {} };
