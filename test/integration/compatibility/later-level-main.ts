@@ -1,4 +1,4 @@
-/** Runs simulated nodes of a build with a level 9 (later-level.test.ts), and prints what they have logged and answered. */
+/** Runs simulated nodes of a build with a level 11 (later-level.test.ts), and prints what they have logged and answered. */
 import { expectToPass } from '../../sim/nodes/harness/expect.ts';
 import { code, launch, propose, startVoters } from '../../sim/nodes/harness/scene.ts';
 import { AppliedMachine } from '../../support/applied-machine.ts';
@@ -16,7 +16,7 @@ for (const transactions of [false, true]) {
       const hosts = await startVoters(operator, 3);
       const look = async (): Promise<void> => {
         await operator.until('the level is logged', () =>
-          hosts.every(({ node }) => Number(node?.rollout?.rules.applied) >= 9),
+          hosts.every(({ node }) => Number(node?.rollout?.rules.applied) >= 11),
         );
         const outcome = await propose(hosts[1], 'other');
         outcomes.push([hosts[1].node?.rollout?.rules.applied, code(outcome) ?? outcome]);
@@ -32,8 +32,8 @@ for (const transactions of [false, true]) {
 }
 
 seen['both records'] = [
-  [8, 9],
-  [9, 8],
+  [10, 11],
+  [11, 10],
 ].map((records) => {
   const replica = new AppliedMachine(machine, {}, { kind: 'store' });
   for (const rules of records) replica.raiseRules(rules);

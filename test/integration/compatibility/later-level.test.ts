@@ -8,7 +8,7 @@ import * as assert from 'uvu/assert';
 import { packageRoot } from '../../../src/platform/module-url.ts';
 import { MachineModules } from '../../support/machine-modules.ts';
 
-const test = suite('an invented level 9');
+const test = suite('an invented level 11');
 
 test('every machine reaches it, and only one with the option can call other keys, also after a power cut', async () => {
   using scratch = new MachineModules();
@@ -21,9 +21,9 @@ test('every machine reaches it, and only one with the option can call other keys
   const main = join(scratch.root, 'dist/test/integration/compatibility/later-level-main.js');
   const { stdout } = await promisify(execFile)(process.execPath, [main]);
   assert.equal(JSON.parse(stdout), {
-    'transactions: false': Array(2).fill([9, 'ERR_SYNOD_UPGRADING']),
-    'transactions: true': Array(2).fill([10, 'other']),
-    'both records': [10, 10],
+    'transactions: false': Array(2).fill([11, 'ERR_SYNOD_UPGRADING']),
+    'transactions: true': Array(2).fill([12, 'other']),
+    'both records': [12, 12],
   });
 });
 
