@@ -1,5 +1,6 @@
 /** Adds the state's memory to the health summary. All members hold the same state, so it concerns the whole cluster. */
 import type { MemoryOverview, Verdict } from '../../api/status/overview.ts';
+import { withWarning } from './warning.ts';
 
 /** The share of the limit from which the summary warns. */
 const NEAR_SHARE = 0.8;
@@ -13,9 +14,5 @@ export function withMemory(verdict: Verdict, memory: MemoryOverview | undefined,
     isFull && usedBytes < limitBytes
       ? "Some shards serve only reads and deletes. The node's log names the cause and the remedy."
       : `${isFull ? 'Only' : 'At the limit, only'} reads and deletes are served. Delete data. The node's log says whether more memory or more shards would help.`;
-  const problem = { level: 'warn', since, what, why, where: 'on any member', command: 'synod status --json' } as const;
-  const problems = [...verdict.problems, problem];
-  return verdict.level === 'ok'
-    ? { ...verdict, level: 'warn', title: `Serving, ${what}`, problems }
-    : { ...verdict, problems };
+  return withWarning(verdict, { since, what, why, where: 'on any member', command: 'synod status --json' });
 }

@@ -6,7 +6,7 @@
  *
  * The TTL_MS of a command has the same forms, except that a positive number is a duration, and -1 keeps the expiry.
  *
- * Log time. Leaders put it into each batch. It never goes back, stands still while a shard has no leader, and means
+ * Log time. Leaders put it into each batch. It never goes back, stops while a shard has no leader, and means
  * nothing in another shard. Resharding therefore shifts it (resharding/build/time-shift).
  *
  * The calendar. A store keeps the wall-clock time minus the log time as its `calendarOffset`, which leaders log too. A date
