@@ -24,6 +24,9 @@ import { type Branch, listBranches, type Step, Timeline } from './timeline.ts';
 const OTHER_CODE =
   'Name the code that ran at that time with --machine. If the code had just been changed, choose an earlier time with --until, and name the earlier code.';
 
+/** A replayed shard takes at most this share of the free memory. The rest of it goes to the temporary folder. */
+const REPLAYED_SHARE = 1 / 4;
+
 export interface ArchivedBackupOptions extends Omit<StoppedBackupOptions, 'until'> {
   /** A time in milliseconds since 1970. The default is all that the archive has. */
   until?: number | undefined;
@@ -103,9 +106,9 @@ async function* replay(
   const { builtIn: machine, timeZone } = own.machine;
   using cleanup = new DisposableStack();
   cleanup.defer(installEnvironment(timeZone));
-  const replayer = await replayerOf(own, options.machine);
   const folder = mkdtempSync(join(tmpdir(), 'synod-archive-'));
   cleanup.defer(() => rmSync(folder, { recursive: true, force: true }));
+  const replayer = await replayerOf(own, options.machine, folder);
   const download = cleanup.use(new Download(timeline.store, folder));
   const { head, history } = await download.fetch(base, steps, { timeMs, least: own.run });
   if (options.until !== undefined && history.shards.some(({ completeMs }) => completeMs < timeMs))
@@ -119,7 +122,7 @@ async function* replay(
 }
 
 /** The archive never names code to load, because write access to the store would then allow code execution. */
-async function replayerOf({ machine }: Run, given: string | undefined): Promise<ShardReplayer> {
+async function replayerOf({ machine }: Run, given: string | undefined, folder: string): Promise<ShardReplayer> {
   const name = machineInHead(machine.builtIn) || given;
   if (name === undefined) throw refusal(`Name the code of ${printable(machine.label)} with --machine.`);
   const { code } = await describeMachine(name, machine.options);
@@ -128,5 +131,6 @@ async function replayerOf({ machine }: Run, given: string | undefined): Promise<
     machineOptions: machine.options,
     code,
   });
-  return new ShardReplayer(factory, loadNative('auto').binding, OTHER_CODE);
+  const scratch = { folder, memoryBytes: REPLAYED_SHARE * process.availableMemory() };
+  return new ShardReplayer(factory, loadNative('auto').binding, scratch, OTHER_CODE);
 }

@@ -39,6 +39,7 @@ import { FileSegmentReader } from '../storage/wal/segment-reader.ts';
 import type { RecordVisitor } from '../storage/wal/segment-scan.ts';
 import { forEachStretch } from '../storage/wal/stretches.ts';
 import { machineInHead } from './format.ts';
+import { scratchOfNode } from './replay-pager.ts';
 import { isDamagedSnapshot, type Locate, logChecksum, ShardReplayer } from './shard-replay.ts';
 
 /**
@@ -133,7 +134,11 @@ export class OfflineReplica {
     this.machine = machineInHead(machine);
     this.#binding = loadNative('auto').binding;
     this.#crc = snapshotChecksum(this.#binding);
-    this.replayer = new ShardReplayer(createMachine, this.#binding);
+    this.replayer = new ShardReplayer(
+      createMachine,
+      this.#binding,
+      scratchOfNode(join(dataDir.directory, 'snapshots')),
+    );
     for (let log = 0; log < dataDir.logs; log++) this.#readLog(log, isOnlySurvivor);
   }
 

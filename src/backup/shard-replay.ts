@@ -14,6 +14,7 @@ import { ReplayCheck } from '../replica/worker/replay-check.ts';
 import { openSnapshotFile } from '../storage/snapshot/file-store.ts';
 import { type Crc, readSnapshot, type SnapshotName, snapshotChecksum } from '../storage/snapshot/format.ts';
 import type { SegmentReader } from '../storage/wal/segment-reader.ts';
+import { type ReplayScratch, replayPager } from './replay-pager.ts';
 import { ValueReader } from './value-reader.ts';
 
 const SLOTS_PER_STEP = 256;
@@ -55,12 +56,19 @@ export class ShardReplayer {
   readonly #createMachine: HostedFactory;
   readonly #binding: NativeBinding | undefined;
   readonly #crc: Crc;
+  readonly #scratch: ReplayScratch | undefined;
   readonly #memory = makeReplyMemory();
   readonly #remedy: string;
 
   /** `remedy` is the advice if the code gives other results than were logged. */
-  constructor(createMachine: HostedFactory, binding: NativeBinding | undefined, remedy = OTHER_CODE) {
+  constructor(
+    createMachine: HostedFactory,
+    binding: NativeBinding | undefined,
+    scratch: ReplayScratch | undefined,
+    remedy = OTHER_CODE,
+  ) {
     this.#remedy = remedy;
+    this.#scratch = scratch;
     this.#createMachine = createMachine;
     this.#binding = binding;
     this.#crc = snapshotChecksum(binding);
@@ -81,7 +89,13 @@ export class ShardReplayer {
   ): Generator<void, Applier | undefined> {
     const openNative = nativeOpener(this.#binding, group, 0);
     const machine = this.#createMachine({ groupId: group, shards, replicaIndex: 0, openNative });
-    const applier = new Applier(machine, new SessionTable(), this.#memory);
+    const applier = new Applier(
+      machine,
+      new SessionTable(),
+      this.#memory,
+      undefined,
+      replayPager(this.#scratch, machine),
+    );
     if (watermark > 0 && !(yield* this.#restore(applier, path, { clusterId, group, watermark }))) return undefined;
     const { values } = this;
     const check = new ReplayCheck(group, checkpoints, watermark, end, this.#remedy);

@@ -151,6 +151,12 @@ function checkRelations(resolved: Resolved): void {
   if (get(resolved, 'directory') === undefined && get(resolved, 'durability') !== 'memory') {
     failAt(resolved, 'directory', "a path, or durability 'memory' to keep nothing on disk");
   }
+  if (get<number>(resolved, 'coldBytesMax') > 0) {
+    if (get(resolved, 'durability') === 'memory')
+      failAt(resolved, 'coldBytesMax', "0 with durability 'memory', which keeps nothing on disk");
+    if (get(resolved, 'memoryBytesMax') === 0)
+      failAt(resolved, 'coldBytesMax', '0 with memoryBytesMax 0, because nothing leaves an unlimited memory');
+  }
   const heartbeatTicks = get<number>(resolved, 'heartbeatTicks');
   if (heartbeatTicks * 4 >= get<number>(resolved, 'electionTimeoutTicks')) {
     failAt(resolved, 'electionTimeoutTicks', `more than 4 times heartbeatTicks (${heartbeatTicks})`);

@@ -5,10 +5,12 @@
  *
  * A member whose buffers or address space leave less than its limit also announces that room, at every check. The room
  * is soon forgotten, so that a member that died of its shortage does not stop the others.
+ *
+ * Members also announce what they can keep on disk. What is cold here beyond the room of the smallest counts as used memory.
  */
 import { roomForState } from '../platform/address-space.ts';
 import { BY_ADDRESS_SPACE, type MemoryGauge } from '../rings/memory-gauge.ts';
-import { describeFull, describeNear } from './calls/state-full.ts';
+import { describeFull, describeNear, describeNearCold } from './calls/state-full.ts';
 
 const CHECK_MS = 1000;
 const ADDRESS_SPACE_CHECK_MS = 100;
@@ -26,14 +28,17 @@ export interface MemoryLimitPorts {
   send(nodeId: number, message: LimitsMessage): void;
   warn(text: string): void;
   shards: number;
+  coldBytesMax?: number;
   /** Whether some shard rejects commands that may grow the state, and the most that the state can hold. */
-  state: { readonly isFull: boolean; readonly capacityBytes: number };
+  state: { readonly isFull: boolean; readonly capacityBytes: number; readonly cold?: { isFull: boolean } };
 }
 
 export interface LimitsMessage {
   stateLimits: [id: number, limit: number][];
   /** What the sender leaves for the state without buffers. It may be negative. */
   room?: number | undefined;
+  /** What the nodes in `stateLimits` can keep on disk. A node without the setting, or of 0.14, has no entry. */
+  coldLimits?: [id: number, limit: number][];
 }
 
 export class MemoryLimit {
@@ -41,6 +46,8 @@ export class MemoryLimit {
   readonly #ports: MemoryLimitPorts;
   /** The limit that each node's own budget allows, by node id. 0 means no limit. */
   readonly #limits = new Map<number, number>();
+  /** What each node can keep on disk, by node id. */
+  readonly #coldLimits = new Map<number, number>();
   readonly #rooms = new Map<number, { bytes: number; checksLeft: number }>();
   /** The peers that are linked and understand announcements. */
   readonly #listeners = new Set<number>();
@@ -56,6 +63,8 @@ export class MemoryLimit {
     this.#ports = ports;
     this.#byBudget = gauge.limitBytes;
     this.#limits.set(ports.id, gauge.limitBytes);
+    this.#measureCold();
+    gauge.setColdLimit(ports.coldBytesMax ?? 0);
   }
 
   /** Call it once the workers have loaded the state. `room` tells what the address space leaves for its growth. */
@@ -83,20 +92,26 @@ export class MemoryLimit {
     this.#listeners.add(nodeId);
     const known = [this.#ports.id, ...this.#ports.others()].filter((id) => this.#limits.has(id));
     const stateLimits = known.map((id): [number, number] => [id, this.#limits.get(id) as number]);
-    this.#ports.send(nodeId, { stateLimits, room: this.#reducedRoom() });
+    const coldLimits = [...this.#coldLimits].filter(([id]) => known.includes(id));
+    this.#ports.send(nodeId, { stateLimits, room: this.#reducedRoom(), ...(coldLimits.length > 0 && { coldLimits }) });
   }
 
   forget(nodeId: number): void {
     this.#listeners.delete(nodeId);
   }
 
-  onPeerMessage(nodeId: number, { stateLimits, room }: LimitsMessage): void {
+  onPeerMessage(nodeId: number, { stateLimits, room, coldLimits = [] }: LimitsMessage): void {
     try {
       if (Number.isSafeInteger(room)) this.#rooms.set(nodeId, { bytes: room as number, checksLeft: ROOM_CHECKS });
       else this.#rooms.delete(nodeId);
       // What the sender says of a third node may be older than what that node has said itself.
-      for (const [id, limit] of stateLimits)
-        if (Number.isSafeInteger(limit) && (id === nodeId || !this.#limits.has(id))) this.#limits.set(id, limit);
+      for (const [id, limit] of stateLimits) {
+        if (!Number.isSafeInteger(limit) || (id !== nodeId && this.#limits.has(id))) continue;
+        this.#limits.set(id, limit);
+        const coldLimit = coldLimits.find(([other]) => other === id)?.[1] ?? 0;
+        if (Number.isSafeInteger(coldLimit) && coldLimit > 0) this.#coldLimits.set(id, coldLimit);
+        else this.#coldLimits.delete(id);
+      }
     } catch {
       // A malformed message is ignored, as if it had been lost.
     }
@@ -106,17 +121,35 @@ export class MemoryLimit {
   /** Follows changes of the members, and warns once each time that the state nears or reaches the limit. */
   check(): void {
     for (const [id, room] of this.#rooms) if (--room.checksLeft === 0) this.#rooms.delete(id);
-    if (this.#reducedRoom() !== undefined)
+    if (this.#measureCold() || this.#reducedRoom() !== undefined)
       for (const id of this.#ports.others()) if (this.#listeners.has(id)) this.announce(id);
     this.#adoptSmallest();
     const gauge = this.#gauge;
     const { isFull, capacityBytes } = this.#ports.state;
     const share = capacityBytes === 0 ? 0 : gauge.usedBytes / capacityBytes;
+    const coldShare = gauge.coldBytes / Math.max(1, gauge.coldLimitBytes);
     if (isFull) this.onFull();
-    else if (share >= WARN_SHARE && this.#warned === 'nothing') {
-      this.#ports.warn(describeNear(gauge, capacityBytes, this.#ports.shards));
+    else if (Math.max(share, coldShare) >= WARN_SHARE && this.#warned === 'nothing') {
+      this.#ports.warn(
+        share >= WARN_SHARE ? describeNear(gauge, capacityBytes, this.#ports.shards) : describeNearCold(gauge),
+      );
       this.#warned = 'near';
-    } else if (share < CALM_SHARE) this.#warned = 'nothing';
+    } else if (Math.max(share, coldShare) < CALM_SHARE) this.#warned = 'nothing';
+  }
+
+  /** Notes what this node can keep on disk, which is what it has if its disk is full. Returns true if that has changed. */
+  #measureCold(): boolean {
+    const { id, coldBytesMax = 0, state } = this.#ports;
+    if (coldBytesMax === 0) return false;
+    const before = this.#coldLimits.get(id);
+    this.#coldLimits.set(id, state.cold?.isFull === true ? Math.max(1, this.#gauge.coldBytes) : coldBytesMax);
+    return this.#coldLimits.get(id) !== before;
+  }
+
+  /** Returns what a node can hold beyond the common `limit`. Without the setting, that is the rest of its own memory. */
+  #coldLimitOf(nodeId: number, limit: number): number {
+    const own = this.#limits.get(nodeId) ?? 0;
+    return this.#coldLimits.get(nodeId) ?? (own === 0 ? Number.POSITIVE_INFINITY : Math.max(0, own - limit));
   }
 
   /** Warns that commands are rejected, unless that is known. */
@@ -151,5 +184,7 @@ export class MemoryLimit {
       if (theirs > 0 && (limit === 0 || theirs < limit)) [limit, limiter] = [theirs, id];
     }
     this.#gauge.setLimit(limit, limiter);
+    const others = this.#ports.others().map((id) => this.#coldLimitOf(id, limit));
+    this.#gauge.setColdLimit(Math.min(this.#coldLimits.get(this.#ports.id) ?? 0, ...others));
   }
 }

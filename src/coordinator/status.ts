@@ -123,8 +123,10 @@ export function describeLinks({ nodeIds, hosted }: Topology, linkStatus: SharedA
   );
 }
 
-function describeMemory({ memory: { usedBytes, budgetBytes }, capacityBytes, isFull }: Router): MemoryStatus {
-  return { usedBytes, limitBytes: capacityBytes, budgetBytes, isFull };
+function describeMemory({ memory, capacityBytes, isFull, cold }: Router): MemoryStatus {
+  const { usedBytes, budgetBytes, coldBytes, coldLimitBytes } = memory;
+  const reads = { coldReads: cold.reads, coldReadMs: cold.readUs / 1000 };
+  return { usedBytes, limitBytes: capacityBytes, budgetBytes, isFull, coldBytes, coldLimitBytes, ...reads };
 }
 
 function describeWorkers({ topology, router, slots }: StatusParts, shards: number): WorkerStatus[] {

@@ -4,6 +4,8 @@
  * @hot
  */
 import {
+  CLIENT_COLD_LIMIT_WORD,
+  CLIENT_COLD_USED_WORD,
   CLIENT_INDEX_BUILDS_WORD,
   CLIENT_INDEX_PENDING_WORD,
   CLIENT_INDEX_SUSPENDED_WORD,
@@ -114,7 +116,31 @@ export class MemoryGauge {
   }
 
   get usedBytes(): number {
-    return this.#bytes(CLIENT_MEMORY_USED_WORD) - this.#waivedUnits() * GAUGE_UNIT_BYTES;
+    return this.#bytes(CLIENT_MEMORY_USED_WORD) + (this.#excessUnits() - this.#waivedUnits()) * GAUGE_UNIT_BYTES;
+  }
+
+  /** What the scratch files of this process hold. */
+  get coldBytes(): number {
+    return this.#bytes(CLIENT_COLD_USED_WORD);
+  }
+
+  /** The most that every member can keep beyond `limitBytes`. The cold bytes above it count as used memory. */
+  get coldLimitBytes(): number {
+    return this.#bytes(CLIENT_COLD_LIMIT_WORD);
+  }
+
+  setColdLimit(bytes: number): void {
+    Atomics.store(this.#words, CLIENT_COLD_LIMIT_WORD, Math.ceil(bytes / GAUGE_UNIT_BYTES));
+  }
+
+  /** Sets a worker's part of `coldBytes`, as in `setShare`. */
+  setCold(shares: Int32Array, share: number, units: number): void {
+    this.#contribute(CLIENT_COLD_USED_WORD, shares, share, units);
+  }
+
+  /** Some member has to keep this much of what is cold here in its memory. */
+  #excessUnits(): number {
+    return Math.max(0, this.#words[CLIENT_COLD_USED_WORD] - this.#words[CLIENT_COLD_LIMIT_WORD]);
   }
 
   /** The most that the state may use, or 0 if there is no limit. */
@@ -228,7 +254,7 @@ export class MemoryGauge {
   }
 
   #reaches(units: number): boolean {
-    const used = this.#words[CLIENT_MEMORY_USED_WORD];
+    const used = this.#words[CLIENT_MEMORY_USED_WORD] + this.#excessUnits();
     return used >= units && used - this.#waivedUnits() >= units;
   }
 

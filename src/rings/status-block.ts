@@ -27,6 +27,9 @@ import {
   STATUS_BALLOT_WORD,
   STATUS_CATCHING_UP_WORD,
   STATUS_CHANGE_WORD,
+  STATUS_COLD_FULL_WORD,
+  STATUS_COLD_READ_US_WORD,
+  STATUS_COLD_READS_WORD,
   STATUS_COMMANDS_WORD,
   STATUS_COMMIT_WORD,
   STATUS_DIGEST_WORD,
@@ -426,6 +429,17 @@ export class StatusReader {
 
   get keys(): number {
     return Atomics.load(this.words, STATUS_KEYS_WORD);
+  }
+
+  /** The figures of a worker's pager. They are 0 unless this is its first group. */
+  get cold(): { reads: number; readUs: number; isFull: boolean } {
+    const { words } = this;
+    const isFull = words[STATUS_COLD_FULL_WORD] === 1;
+    return {
+      reads: loadNumber(words, STATUS_COLD_READS_WORD),
+      readUs: loadNumber(words, STATUS_COLD_READ_US_WORD),
+      isFull,
+    };
   }
 
   get stuckGroups(): number {

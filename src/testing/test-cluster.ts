@@ -50,7 +50,7 @@ export async function openTestCluster<M = unknown>(
   // A caller that spins would only delay a machine on its own thread.
   const isOnThisThread = (options.machine ?? 'kv') === 'kv' || machineValueOf(options) !== undefined;
   const defaults = { replicas: 1, shards: 1, ...(isOnThisThread && { spinUs: 0 }) };
-  const cluster = await openClusterWith<M>({ ...defaults, ...options, durability: 'memory' }, true);
+  const cluster = await openClusterWith<M>({ ...defaults, ...options, durability: 'memory', coldBytesMax: 0 }, true);
   const { inBytes = cluster } = cluster as { inBytes?: Cluster };
   const { coordinator } = inBytes as Cluster;
   const machine = coordinator.parts.machine?.machine;

@@ -14,13 +14,14 @@ const ADVICE =
 
 /** The members of each interface, including those of its nested object types. */
 const MEMBERS: Readonly<Record<string, string>> = {
-  HostedMachine: 'apply applyBatch? useLatestStore useOneClock? beginRun? endRun? window? user store setCalendar',
+  HostedMachine:
+    'apply applyBatch? useLatestStore useOneClock? beginRun? endRun? preload? preloadElapse? postpone? window? user store setCalendar',
   HostedCommand: 'calendarMs? allowsRequests? rules takesSteps? steps? fullness?',
   HostedReply: 'digestedLength? writesDigest? isRetryable?',
   HostedOptions: 'shards?',
   HostedBatch: 'rules',
   HostedStore:
-    'storeBytes storeHeldBytes storeHistoryBytes storeKeys storeRecords countStuckGroups isGroupCountBehind takeEarliestDate extraPuts writtenBytes imageBytesMax trackChanges changes ageHistory historyDueMs',
+    'storeBytes storeColdBytes? storeHeldBytes storeHistoryBytes storeKeys storeRecords countStuckGroups isGroupCountBehind takeEarliestDate extraPuts writtenBytes imageBytesMax trackChanges changes ageHistory historyDueMs',
   WorkTimer: 'stride charge',
   HostedIndexes:
     'all isBuilding progress isBusy historyBytes restores reset checkReads? noteWrites noteKvCommand takeCause follow collect step setSuspended',

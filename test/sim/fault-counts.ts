@@ -33,6 +33,8 @@ const OUTCOMES: ReadonlySet<string> = new Set([
   'roleWhilePaused',
   'epochWhilePaused',
   'restoreWhilePaused',
+  'coldRead',
+  'interruptedCall',
 ]);
 
 /** Counts how often each fault class was injected. A swarm of runs fails if some class never occurred. */
@@ -146,6 +148,10 @@ export class FaultCounts {
   roleWhilePaused = 0;
   epochWhilePaused = 0;
   restoreWhilePaused = 0;
+  /** The reads of scratch files, the commands and queries that were repeated for them, and the failed accesses. */
+  coldRead = 0;
+  interruptedCall = 0;
+  scratchError = 0;
 
   onLogState(state: number): void {
     if (state === LOG_FULL) this.logFull += 1;
@@ -155,7 +161,8 @@ export class FaultCounts {
 
   /** True for a counter that is only a statistic, and so may stay 0 in a whole swarm. */
   isReport(name: string): boolean {
-    return ['reconfiguration', 'reusedPlace', 'epochWhilePaused', 'restoreWhilePaused'].includes(name);
+    const ofColdRuns = ['coldRead', 'interruptedCall', 'scratchError'];
+    return ['reconfiguration', 'reusedPlace', 'epochWhilePaused', 'restoreWhilePaused', ...ofColdRuns].includes(name);
   }
 
   /** The number of injected faults. Counters of the members' reactions are not included. */

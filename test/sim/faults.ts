@@ -116,6 +116,10 @@ export interface FaultMix {
   /** Chance per command or query that it keeps its member busy for up to `costTicks`, so that slots pause. */
   costly: number;
   costTicks: number;
+  /** Chance per start that a member keeps its registers on a slow disk. It needs costs. */
+  cold: number;
+  /** Chance per access of that disk that it fails. */
+  scratchError: number;
 }
 
 export const NO_FAULTS: FaultMix = {
@@ -174,6 +178,8 @@ export const NO_FAULTS: FaultMix = {
   impatience: 0,
   costly: 0,
   costTicks: 0,
+  cold: 0,
+  scratchError: 0,
   distanceTicks: 0,
   linkBytesPerTick: 0,
   realTiming: 0,
@@ -235,6 +241,8 @@ export const MODERATE_FAULTS: FaultMix = {
   impatience: 0.15,
   costly: 0,
   costTicks: 0,
+  cold: 0,
+  scratchError: 0,
   distanceTicks: 8,
   linkBytesPerTick: 1 << 15,
   realTiming: 1,
@@ -258,6 +266,7 @@ export function drawFaults(prng: Prng): FaultMix {
   if (prng.fork('sound media').chance(0.4)) Object.assign(mix, SOUND_MEDIA);
   const costs = prng.fork('costs');
   if (costs.chance(0.4)) Object.assign(mix, { costly: costs.pick([0.05, 0.3, 1]), costTicks: costs.pick([1, 2, 6]) });
+  if (mix.costly > 0 && costs.chance(0.3)) Object.assign(mix, { cold: 0.7, scratchError: costs.pick([0, 0.002]) });
   return mix;
 }
 

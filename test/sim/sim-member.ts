@@ -9,11 +9,13 @@ import { SynodError } from '../../src/base/errors.ts';
 import { FORWARD_RUN_BYTES, LOG_BLOCK_BYTES } from '../../src/base/limits.ts';
 import type { Prng } from '../../src/base/prng.ts';
 import type { GroupId, MemberIndex } from '../../src/base/types.ts';
+import { ScratchFailure } from '../../src/machine/paging/run-file.ts';
 import { FIRST_FIT } from '../../src/paxos/preferred-leader.ts';
 import { LEADER } from '../../src/paxos/replica-state.ts';
 import type { GroupDriver } from '../../src/replica/group/driver.ts';
 import type { GroupObserver } from '../../src/replica/group/ports.ts';
 import { recoverLoss, recoverRecord } from '../../src/replica/group/recovery.ts';
+import type { SimulatedPaging, WorkerPaging } from '../../src/replica/worker/paging.ts';
 import type { GroupData } from '../../src/replica/worker/protocol.ts';
 import { GroupScheduler, LogFailure } from '../../src/replica/worker/scheduler.ts';
 import { KeyMarks } from '../../src/rings/key-marks.ts';
@@ -31,6 +33,7 @@ import { addCosts, countCrossings } from './member-costs.ts';
 import type { Life, LifeGroup, MemberEvents } from './member-events.ts';
 import { addLanes } from './member-lanes.ts';
 import { chunksOf, outboxOf } from './member-memory.ts';
+import { ColdMachine, drawPaging } from './member-paging.ts';
 import { Seat } from './member-seat.ts';
 import { MemberSnapshots } from './member-snapshots.ts';
 import type { SimClient } from './sim-client.ts';
@@ -110,6 +113,7 @@ export class SimMember {
   /** The number of consecutive ticks in which the log had nothing to write. */
   #idleTicks = 0;
   #submissions = 0;
+  #paging: WorkerPaging | undefined;
   readonly #groups: GroupData[];
 
   constructor(
@@ -186,11 +190,12 @@ export class SimMember {
   }
 
   #begin(device: SimDevice, clients: readonly SimClient[]): void {
-    const machines = this.#groups.map(() => new SimMachine(this.isMended));
-    const assembly = this.#assemble(
-      machines,
-      clients.some(({ home }) => home >= 0),
+    const paging = drawPaging(this.clock, this.#faults, this.#prng.fork(`paging ${this.lives}`), this.#counts);
+    const machines = this.#groups.map(() =>
+      paging === undefined ? new SimMachine(this.isMended) : new ColdMachine(this.isMended, this.#counts),
     );
+    const assembly = this.#assemble(machines, clients, paging);
+    this.#paging = assembly.paging;
     const { drivers } = assembly;
     addCosts(machines, drivers, this.clock, this.#faults(), this.#prng.fork(`costs ${this.lives}`), this.#counts);
     this.disk.damage.isMisdirecting = false;
@@ -254,7 +259,12 @@ export class SimMember {
         this.#events.onViolation(`member ${this.index} forgot that it had forgotten`);
   }
 
-  #assemble(machines: readonly SimMachine[], forwards: boolean): ReplicaAssembly {
+  #assemble(
+    machines: readonly SimMachine[],
+    clients: readonly SimClient[],
+    paging: SimulatedPaging | undefined,
+  ): ReplicaAssembly {
+    const forwards = clients.some(({ home }) => home >= 0);
     const { clock, seat, index, lives } = this;
     const { leaseMs, driftPpm } = clock.lease;
     const assembly: ReplicaAssembly = new ReplicaAssembly({
@@ -272,6 +282,7 @@ export class SimMember {
       timing: { ...clock.timing, noticePauseMs: 0 },
       forwardQueueBytes: QUEUE_BYTES,
       hasCosts: this.#faults().costly > 0,
+      paging,
       prngOf: (group) => this.#prng.fork(group === 0 ? `life ${lives}` : `life ${lives} of group ${group}`),
       outboxOf: (group) => outboxOf(index, group),
       observerOf: (group, status) => this.#observerOf(group, status, () => assembly.drivers[group]),
@@ -319,7 +330,8 @@ export class SimMember {
   /** Takes the member down if `error` comes from an injected fault. Any other error is rethrown, and ends the run. */
   #goDown(error: unknown): void {
     const isLog = error instanceof SynodError && ['ERR_SYNOD_DISK_FULL', 'ERR_SYNOD_LOG_FAILED'].includes(error.code);
-    if (!isLog && !(error instanceof PowerLoss) && !(error instanceof NoDescriptor)) throw error;
+    if (!(isLog || error instanceof PowerLoss || error instanceof NoDescriptor || error instanceof ScratchFailure))
+      throw error;
     this.#events.onDown(this.index, error.message);
   }
 
@@ -399,7 +411,7 @@ export class SimMember {
     const endCrossings = countCrossings(life.groups, this.#counts);
     const work = this.#live(() => {
       life.device.advance();
-      const done = life.host.doWork();
+      const done = life.host.doWork() + (this.#paging?.work() ?? 0);
       if (done === 0 && this.#now() % PROBE_TICKS === 0 && this.clock.ms[0] === this.#tickedAtMs)
         visitSkipped(life, (group) =>
           this.#events.onViolation(`member ${this.index} skips the work of group ${group}`),
@@ -449,6 +461,7 @@ export class SimMember {
       this.#tickedAtMs = undefined;
       this.#live(() => {
         host.tick();
+        this.#paging?.tick();
         return 1;
       });
     }

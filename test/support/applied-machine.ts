@@ -3,8 +3,9 @@
 import type { MachineIdentity } from '../../src/api/machine-identity.ts';
 import type { MachineModule } from '../../src/api/state-machine.ts';
 import { makeReplyMemory } from '../../src/machine/command-batch.ts';
-import type { HostedOptions } from '../../src/machine/hosted-machine.ts';
+import type { HostedOptions, HostedReply } from '../../src/machine/hosted-machine.ts';
 import { KvSidecar } from '../../src/machine/hosting/sidecar.ts';
+import type { Pager } from '../../src/machine/paging/pager.ts';
 import { Applier } from '../../src/replica/apply/applier.ts';
 import { ALLOWS_REQUESTS, stampBatch, stampDowntime } from '../../src/replica/apply/calendar-stamp.ts';
 import { rulesRecord } from '../../src/replica/apply/rules-record.ts';
@@ -22,6 +23,8 @@ export const START_MS = Date.UTC(2030, 0, 1);
 const MEMORY = makeReplyMemory();
 
 export class AppliedMachine {
+  /** Returns what a machine gets if its test passes neither a slice nor a pager. */
+  static defaults = (): [slice?: TimeSlice, pager?: Pager] => [];
   applier: Applier;
   machine = undefined as unknown as KvSidecar;
   readonly protocol: TypedProtocol;
@@ -40,6 +43,7 @@ export class AppliedMachine {
   /** Called whenever a slot pauses. */
   onPause = (): void => {};
   readonly #slice: TimeSlice | undefined;
+  readonly #pager: Pager | undefined;
   readonly #batch = new BatchWriter();
   #sessions = new SessionTable();
   #slot = 0;
@@ -53,8 +57,9 @@ export class AppliedMachine {
     options: Partial<HostedOptions> = {},
     identity: Partial<MachineIdentity> = {},
     slice?: TimeSlice,
+    pager?: Pager,
   ) {
-    this.#slice = slice;
+    [this.#slice, this.#pager] = (slice ?? pager) === undefined ? AppliedMachine.defaults() : [slice, pager];
     this.#identity = { kind: 'user', ...identity };
     this.#options = { groupId: 0, replicaIndex: 0, ...options };
     this.protocol = typedProtocol(machine.definition as CallerDefinition);
@@ -68,15 +73,24 @@ export class AppliedMachine {
     const sidecar = new KvSidecar(machine.createMachine(options), options, declared);
     this.machine = sidecar;
     const apply = sidecar.apply.bind(sidecar);
-    sidecar.apply = (command, reply) => {
-      apply(command, reply);
+    const note = (reply: HostedReply): void => {
       // A stored reply keeps its padding, which would otherwise hold what another replica has left in the buffer.
       reply.bytes.fill(0, reply.offset + reply.length, reply.offset + reply.length + 8);
       this.writesDigests.push(reply.writesDigest);
       this.replies.push(reply.bytes.slice(reply.offset, reply.offset + Math.min(reply.length, reply.capacity)));
     };
+    sidecar.apply = (command, reply) => {
+      apply(command, reply);
+      const { steps } = command;
+      if (steps === undefined) return void (this.#pager?.call.isInterrupted === true || note(reply));
+      command.steps = (function* () {
+        const result = yield* steps;
+        note(reply);
+        return result;
+      })();
+    };
     this.#sessions = new SessionTable();
-    return new Applier(sidecar, this.#sessions, MEMORY, this.#slice);
+    return new Applier(sidecar, this.#sessions, MEMORY, this.#slice, this.#pager);
   }
 
   /** Replaces the machine with a new instance of `machine` that is restored from a snapshot. */
@@ -146,8 +160,10 @@ export class AppliedMachine {
 
   #applyBatch({ bytes, words, offset, length }: BatchWriter, onPause = this.onPause): void {
     for (;;) {
-      this.applier.applyValue(bytes, words, offset, length, this.#slot, true);
-      if (this.applier.isObservable) break;
+      const { applier } = this;
+      const isReady = this.#slice === undefined || applier.paged?.getReady(applier.isObservable) !== false;
+      if (isReady) applier.applyValue(bytes, words, offset, length, this.#slot, true);
+      if (isReady && applier.isObservable) break;
       onPause();
       this.#slice?.reset();
     }

@@ -83,6 +83,10 @@ export class ReplicaAssembly {
     this.drivers = groups.map((group) => this.#builder.makeDriver(group));
   }
 
+  get paging(): GroupBuilder['paging'] {
+    return this.#builder.paging;
+  }
+
   sessionsOf(groupId: GroupId): SessionTable {
     return this.#builder.sessionsOf(groupId);
   }

@@ -53,8 +53,15 @@ export const ALERTS: readonly Alert[] = [
   },
   {
     name: 'SynodMemoryFills',
-    expression: 'synod_memory_used_bytes / (synod_memory_limit_bytes > 0) > 0.7',
-    ...{ for: '5m', severity: 'ticket', meaning: 'the state is nearing its memory limit', command: 'synod top' },
+    expression:
+      'synod_memory_used_bytes / (synod_memory_limit_bytes > 0) > 0.7 or ' +
+      'synod_memory_cold_bytes / (synod_memory_cold_limit_bytes > 0) > 0.7',
+    ...{
+      for: '5m',
+      severity: 'ticket',
+      meaning: 'the state is nearing its limit in memory or on disk',
+      command: 'synod top',
+    },
   },
   {
     name: 'SynodMemoryFull',

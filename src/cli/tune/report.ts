@@ -81,12 +81,20 @@ export function adviceText(advice: Advice, subject: Subject, { baseline }: Plan,
     ...found.reasons.map((reason) => `  ${reason}`),
     verdictText(found),
     ...(rejected > 0 ? [`The machine rejected ${rejected} % of the calls, so --command may not be typical.`] : []),
+    ...(last.coldBytes > 0
+      ? [`The last trial had ${formatBytes(last.coldBytes)} on disk, and made ${counted(last.coldReads, 'cold read')}.`]
+      : []),
     ...(rejected > 50 ? [] : describeUnchanged(last.unchangedShare)),
     `\nEach of ${counted(subject.members, subject.isNode ? 'node' : 'replica')}, with ${counted(keys, 'key')}, needs about`,
     `  threads  ${size.threads} busy`,
     `  memory   ${formatBytes(size.memoryBytes)}${fits ? '' : ', which is more than this process may use'}`,
-    `  disk     ${formatBytes(size.diskBytes)}`,
-    ...(subject.load.commands === undefined ? [] : ['A plain state of objects may need several times that memory.']),
+    `  disk     ${formatBytes(size.diskBytes)}${size.coldBytes > 0 ? `, of which coldBytesMax must allow ${formatBytes(size.coldBytes)}` : ''}`,
+    ...(fits || subject.isPaged
+      ? []
+      : ["With coldBytesMax, the store and machines with state: 'store' need far less memory."]),
+    ...(subject.load.commands === undefined || subject.isPaged
+      ? []
+      : ['A plain state of objects may need several times that memory.']),
     `\n${apply?.join('\n') ?? `If the cluster has data, ${reshardAdvice('these settings')}.`}`,
     '\n# Recommended settings',
     ...settingsLines(found.best, needsReshard || apply === undefined),

@@ -59,6 +59,9 @@ export interface Measured {
   unchangedShare: number | null;
   /** The size of the state per key without its indexes, or null if it was not measured or that took too long. */
   bytesPerKey: number | null;
+  /** The part of the state that was on disk in the end, and how often the trial has read from it, over all replicas. */
+  coldBytes: number;
+  coldReads: number;
   device: string;
   durable: boolean;
 }
@@ -95,9 +98,12 @@ export async function runTrial(layout: Layout, load: Load, plan: TrialPlan): Pro
     const sizeAtFirst = isGrowing(load) ? await sizeAfter(0) : undefined;
     const unchangedShare = await watchChanges(cluster);
     const { sent, ...figures } = await runCallers(call, load.inFlight, plan);
-    const [worker] = cluster.status().workers;
+    const { workers, memory } = cluster.status();
+    const [worker] = workers;
     return {
       ...figures,
+      coldBytes: memory.coldBytes,
+      coldReads: memory.coldReads,
       unchangedShare: await unchangedShare(sent),
       bytesPerKey: sizeAtFirst === undefined ? await sizeAfter(sent) : sizeAtFirst,
       device: worker?.device ?? 'unknown',
@@ -250,8 +256,10 @@ async function fillSample(call: Call, sent: number, { keys, inFlight }: Load): P
 /** A store reports its size. Its snapshots would overstate it, because they also hold the history of changes. */
 async function stateBytes(cluster: Cluster, keys: number): Promise<number | null> {
   const stores = cluster.status().shards.flatMap(({ replicas }) => replicas.slice(0, 1));
+  const { memory, shards } = cluster.status();
+  const coldBytes = memory.coldBytes / shards[0].replicas.length;
   if (stores.some((store) => store.keys > 0))
-    return Math.max(0, stores.reduce((sum, store) => sum + store.stateBytes, 0) / keys - KEY_MEMORY_BYTES);
+    return Math.max(0, stores.reduce((sum, store) => sum + store.stateBytes, coldBytes) / keys - KEY_MEMORY_BYTES);
   const sizes = (): number[] => cluster.status().shards.map(({ replicas }) => replicas[0]?.snapshot.bytes ?? 0);
   for (const { shard } of cluster.status().shards) cluster.snapshot(shard);
   const end = performance.now() + SNAPSHOT_MS_MAX;

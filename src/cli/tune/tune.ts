@@ -193,7 +193,7 @@ async function tune(subject: Subject, flags: Flags, cores: number, home: string,
 
   const found = step.value;
   const { windowSlots, batchBytes, snapshotLogBytes } = config;
-  const state = { keys, bytesPerKey, snapshotLogBytes };
+  const state = { keys, bytesPerKey, snapshotLogBytes, isPaged: subject.isPaged };
   const size = sizeOf({ members: subject.members, isNode: subject.isNode, workers: found.best.workers, ...state });
   const apply = existing && applyAdvice(existing, found.best);
   const advice = { found, size, apply, needsReshard: existing !== undefined && needsReshard(existing, found.best) };
@@ -212,7 +212,12 @@ function planFor(
   workersMax: number,
 ): Plan {
   const { needsOneShard } = subject;
-  const shardsMin = shardsToHold(keys, bytesPerKey, subject.load.commands !== undefined && !needsOneShard);
+  const shardsMin = shardsToHold(
+    keys,
+    bytesPerKey,
+    subject.load.commands !== undefined && !needsOneShard,
+    subject.isPaged,
+  );
   const state = `${keys} keys of ${Math.round(bytesPerKey)} bytes`;
   if (needsOneShard && shardsMin > 1)
     throw new FlagError(

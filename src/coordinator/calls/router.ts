@@ -253,6 +253,18 @@ export class Router {
     return capacityOf({ usedBytes, limitBytes, stores, fullestShare, isPlain: this.hasPlainState });
   }
 
+  /** The figures of all pagers in this process. `isFull` is true if some scratch file cannot grow. */
+  get cold(): StatusReader['cold'] {
+    const sum = { reads: 0, readUs: 0, isFull: false };
+    // reason: once per status
+    for (const { cold } of this.#groups.flatMap(({ statuses }) => statuses)) {
+      sum.reads += cold.reads;
+      sum.readUs += cold.readUs;
+      sum.isFull ||= cold.isFull;
+    }
+    return sum;
+  }
+
   #shareOf(group: GroupId): number {
     return Math.max(...this.#groups[group].statuses.map(({ memoryShare }) => memoryShare));
   }

@@ -11,7 +11,8 @@ import { isRequest } from '../../wire/kv/request.ts';
 import { startsWithMark } from '../../wire/kv/sidecar-mark.ts';
 import { isTrial } from '../../wire/kv/trial.ts';
 
-const REMEDY = 'Delete data, or give every member more memory (memoryBytesMax).';
+const REMEDY =
+  "Delete data, or give every member more memory (memoryBytesMax). The store and machines with state: 'store' can also use the disk (coldBytesMax).";
 const SHARD_REMEDY =
   'Delete keys, or lower idsKeptMs. Unless the machine has transactions: true, you can also use more shards.';
 /** `count` and `clear` do not see these records, so a store that they fill seems empty. */
@@ -41,9 +42,18 @@ function describeUse(gauge: MemoryGauge): string {
   if (isHeapFull)
     return "The machine's state nearly fills the heap of a worker thread, which memoryBytesMax or --max-old-space-size limits.";
   const use = `The state uses ${formatBytes(usedBytes)} of the ${formatBytes(limitBytes)} of memory that ${budgetOf(gauge)} leaves for it.`;
-  if (bufferBytes === 0) return use;
-  return `${use} The buffers of busy shards take ${formatBytes(bufferBytes)} of that, which only fewer shards would free.`;
+  const buffers = `The buffers of busy shards take ${formatBytes(bufferBytes)} of that, which only fewer shards would free.`;
+  return [use, ...(bufferBytes > 0 ? [buffers] : []), ...(gauge.coldBytes > 0 ? [describeCold(gauge)] : [])].join(' ');
 }
+
+function describeCold({ coldBytes, coldLimitBytes }: MemoryGauge): string {
+  return `${formatBytes(coldBytes)} are on disk here, and coldBytesMax or the disk of the smallest member allows ${formatBytes(coldLimitBytes)}.`;
+}
+
+/** Words the warning for a state whose cold part nears its limit. */
+export const describeNearCold = (gauge: MemoryGauge): string =>
+  `The state nears the limit of its cold part: ${describeCold(gauge)} Beyond that, memory fills, and commands that may grow ` +
+  'the state are rejected. Delete data, or raise coldBytesMax and free disk space on every member.';
 
 /** Words the warning for a state that nears `capacityBytes`, which is below the gauge's limit if a shard sets it. */
 export function describeNear(gauge: MemoryGauge, capacityBytes: number, shards: number): string {

@@ -50,6 +50,11 @@ export const OVERDUE_TIMERS = obstacle(
 );
 export const UNPACKING = obstacle('The partition is being restored.', 'Try again in a moment.');
 
+export const COLD_RECORDS = obstacle(
+  'The query has to read many records from the disk.',
+  'Read less, or allow more time.',
+);
+
 export type Call = Pick<HostedCommand, 'bytes' | 'offset' | 'length' | 'rules'>;
 
 /** Judges a call of a store-backed machine by all that it can reach: its routing key, its partition or the shard. */
@@ -83,10 +88,8 @@ export function afterCatchUp(
     isPartitioned: calls.isPartitioned === true,
     query(query: HostedCommand, reply: HostedReply): void {
       const found = obstacleOf(query);
-      // The caller repeats the query, as for an index that is not up to date (machine-calls/index-wait).
       if (found === undefined) calls.query(query, reply);
-      else if (operationOf(query.bytes, query.offset, query.length) === OP_INDEX) writeReply(reply, WAITING, NOTHING);
-      else writeReply(reply, TYPED_INDEX_PENDING, found.pending);
+      else askAgain(query, reply, found);
     },
     apply(command: HostedCommand, reply: HostedReply): void {
       const found = obstacleOf(command);
@@ -94,6 +97,12 @@ export function afterCatchUp(
       else refuse(command, reply, found.refusal);
     },
   };
+}
+
+/** Makes the caller repeat a query or OP_INDEX, as for an index that is not up to date (machine-calls/index-wait). */
+export function askAgain(query: Call, reply: HostedReply, { pending }: Obstacle): void {
+  if (operationOf(query.bytes, query.offset, query.length) === OP_INDEX) writeReply(reply, WAITING, NOTHING);
+  else writeReply(reply, TYPED_INDEX_PENDING, pending);
 }
 
 function refuse({ bytes, offset, length }: HostedCommand, reply: HostedReply, refusal: SynodError): void {

@@ -189,7 +189,9 @@ export function applyRequest(
   const isNumbered = hasPartition && number > 0;
   // A trial notes its number last, so that the refused commands of ever new senders leave no records.
   const unnoted = isNumbered && command.fullness ? { ...command } : undefined;
-  const mayBeCopy = isNumbered && !(unnoted ? isNewNumber : noteNumber)(port, command, number, keptMs);
+  // The first attempt at an interrupted command has noted its number, which must not make it a copy of itself.
+  const isFirst = port.direct.pager?.call.isRepeated !== true;
+  const mayBeCopy = isNumbered && isFirst && !(unnoted ? isNewNumber : noteNumber)(port, command, number, keptMs);
   const { records } = port.direct;
   const { store } = records;
   const isLogged = loggedLength > 0;

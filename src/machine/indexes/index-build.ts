@@ -21,7 +21,7 @@ export class IndexBuild {
   constructor(store: KvPort, ranges: readonly KeyRange[], indexes: readonly ShardIndex[]) {
     this.scan = new KeyScan(store, ranges);
     this.#indexes = indexes.filter(({ state }) => state === 'building');
-    for (const index of this.#indexes) index.beginBuild(this.scan.total);
+    for (const index of this.#indexes) index.beginBuild(this.scan.total, store.direct.pager);
   }
 
   /** It keeps rising, and stays below 1. */

@@ -86,9 +86,12 @@ export class KeyScan {
   #readPage(): void {
     const { reply } = this.#store.buffers;
     this.#left = this.#ask(this.#ranges[0], RANGE_AFTER);
-    const isWhole = this.#left === KEYS_PER_PAGE || reply.words[HAS_MORE_WORD] === 0;
+    // The keys of cold records cost as much as their values.
+    const isPaged = this.#store.direct.pager?.hasCold === true;
+    const isWhole = isPaged || this.#left === KEYS_PER_PAGE || reply.words[HAS_MORE_WORD] === 0;
     this.#hasValues = isWhole && reply.length <= RANGE_BYTES_MAX;
-    if (!this.#hasValues) this.#left = this.#ask(this.#ranges[0], RANGE_AFTER | RANGE_KEYS);
+    if (!this.#hasValues)
+      this.#left = this.#ask(this.#ranges[0], RANGE_AFTER | RANGE_KEYS, isPaged ? 1 : KEYS_PER_PAGE);
     this.#nextAt = PAGE_HEADER_BYTES / 4;
     if (this.#left === 0) this.#ranges.shift();
     const length = (reply.length + 3) >> 2;
@@ -96,10 +99,10 @@ export class KeyScan {
     this.#page.set(reply.words.subarray(0, length)); // reason: once per page
   }
 
-  #ask({ from, to }: KeyRange, flags: number): number {
+  #ask({ from, to }: KeyRange, flags: number, limit = KEYS_PER_PAGE): number {
     const { request, reply } = this.#store.buffers;
     request.logTimeMs = 0;
-    this.#store.call('query', encodeRange(from, to, KEYS_PER_PAGE, flags));
+    this.#store.call('query', encodeRange(from, to, limit, flags));
     return reply.words[0] === KV_OK ? reply.words[COUNT_WORD] : 0;
   }
 }

@@ -5,14 +5,14 @@
 import { SHORT_ENTRY_BYTES } from '../../wire/kv/index-format.ts';
 import type { KeyBuffer } from '../kv-port.ts';
 import type { BulkLoad } from './bulk-load.ts';
-import type { EntryTree } from './entry-tree.ts';
+import type { IndexEntries } from './index-entries.ts';
 import { draft, draftView, makeRecord, NEVER_DUE, packRecord, setDueTime, toDueTime } from './record.ts';
 
 const record = makeRecord();
 
 /** The parts and their final 0 are `draft[0, partsEnd)`. If `partsEnd` is 0, the stored key has no entry. */
 export function placeEntry(
-  tree: EntryTree,
+  tree: IndexEntries,
   stored: KeyBuffer,
   partsEnd: number,
   expiryMs: number,

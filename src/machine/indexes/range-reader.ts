@@ -19,8 +19,7 @@ import {
 import type { KeyRange } from '../../wire/kv/message-format.ts';
 import { KV_REPLY_BYTES } from '../../wire/kv/single-key.ts';
 import { KeyBuffer, type KvPort } from '../kv-port.ts';
-import type { EntryTree } from './entry-tree.ts';
-import type { Leaf } from './leaf.ts';
+import type { IndexEntries } from './index-entries.ts';
 import { bisect, type LongEntry } from './long-entries.ts';
 import { draft, makeRecord, packRecord, toDueTime } from './record.ts';
 import { BATCH_ENTRIES, ValueBatch } from './value-batch.ts';
@@ -59,13 +58,13 @@ const [STOPPED, VISITED] = [0, 1];
 
 /** It must not be kept beyond the current query. */
 export class RangeReader {
-  readonly #entries: EntryTree;
+  readonly #entries: IndexEntries;
   readonly #long: readonly LongEntry[];
   readonly #store: KvPort;
-  readonly #unsortables: EntryTree | undefined;
+  readonly #unsortables: IndexEntries | undefined;
 
   /** `unsortables` is the tree of unsortable-values.ts. */
-  constructor(entries: EntryTree, store: KvPort, unsortables?: EntryTree) {
+  constructor(entries: IndexEntries, store: KvPort, unsortables?: IndexEntries) {
     this.#unsortables = unsortables;
     this.#entries = entries;
     this.#long = entries.long?.all ?? NO_ENTRIES;
@@ -150,17 +149,10 @@ export class RangeReader {
   /** Visits `wanted` entries of the tree, from its own rank `first` on. */
   #visitTree(first: number, wanted: number, isReverse: boolean, logTimeMs: number, visit: Visitor): number {
     const store = this.#store;
-    let { leaf, slot } = this.#entries.select(first);
+    this.#entries.seek(first, isReverse);
     for (let left = wanted; left > 0; left -= BATCH_ENTRIES) {
       const count = Math.min(left, BATCH_ENTRIES);
-      for (let i = 0; i < count; i++, slot += isReverse ? -1 : 1) {
-        while (slot < 0 || slot === leaf.count) {
-          leaf = (isReverse ? leaf.previous : leaf.next) as Leaf;
-          leaf.sort();
-          slot = isReverse ? leaf.count - 1 : 0;
-        }
-        batch.set(i, leaf.words, leaf.positionOf(slot));
-      }
+      this.#entries.read(batch, count, isReverse);
       batch.load(store, count);
       for (let i = 0; i < count; i++) {
         const size = batch.read(store, i, logTimeMs);

@@ -26,7 +26,8 @@ import {
 } from '../../wire/kv/reserved-kinds.ts';
 import { type KvHashTable, keyAt } from './hash-table.ts';
 import type { KvHistory } from './history.ts';
-import { blockHasPrefix, blocksWith, keyOfBlock, wordsOfKey } from './key-walk.ts';
+import { blockHasPrefix, blocksWith, keyOfBlock, valueOfBlock, wordsOfKey } from './key-walk.ts';
+import { preloadPrefix } from './preload.ts';
 
 /** The keys that one step examines, which takes a few milliseconds. A replayed log must take the same steps. */
 export const SWEPT_PER_STEP = 2000;
@@ -105,6 +106,32 @@ export class DroppedPartitions {
     const from = 4 * keyAt(block);
     const record = this.find(bytes, from + tagOffsetOf(bytes, words, from, length), from + length);
     return record !== 0 && store.revision(block) <= this.#firstDouble(record);
+  }
+
+  /** If the entry is a value that a drop hides, returns the tag of its partition. */
+  tagThatHides(block: number): Uint8Array | undefined {
+    const from = 4 * keyAt(block);
+    const record = this.find(this.#store.region(block).bytes, from, from + this.#store.keyLength(block));
+    return record !== 0 && this.hides(block) ? this.#tagOf(record) : undefined;
+  }
+
+  /** The revision of the drop of a partition that is being swept. */
+  revisionOf(tag: Uint8Array): number {
+    return this.#firstDouble(this.find(tag, 0, tag.length));
+  }
+
+  /** Loads the cold values that `begin` will examine for this tag. */
+  preloadBegin(tag: Uint8Array): void {
+    preloadPrefix(this.#store, tag, tag, SWEPT_PER_STEP + 1);
+  }
+
+  /** The same for the next `sweep`. */
+  preloadSweep(): void {
+    let left = SWEPT_PER_STEP + 1;
+    for (const tag of this.count === 0 ? [] : this.tags) {
+      const next = valueOfBlock(this.#store, this.find(tag, 0, tag.length)).slice(DOUBLE_BYTES);
+      if (left > 0 && hasPrefix(next, tag)) left -= preloadPrefix(this.#store, tag, next, left);
+    }
   }
 
   /**

@@ -88,6 +88,21 @@ export class FreeMap {
     }
   }
 
+  /** Also makes the free memory of the page after the loose ones loose. */
+  loosenNext(): void {
+    this.#loose.push(this.#free[this.#loose.length].slice()); // reason: once per page
+    this.#longest.push((this.#longestOfAll = 1 << this.#pageBits));
+  }
+
+  /** True if a page has fewer than `words` words that are not free. */
+  usesLess(page: number, words: number): boolean {
+    const marks = this.#free[page];
+    let used = 0;
+    for (let bit = findBit(marks, 0, -1); bit < 32 * marks.length && used < words; bit = findBit(marks, bit + 1, -1))
+      used += BLOCK_ALIGNMENT;
+    return used < words;
+  }
+
   /** Turns the loose ranges of one page into extents, of which one has `size` words. Returns false if no page has such a range. */
   link(size: number, extents: FreeExtents): boolean {
     if (size > this.#longestOfAll) return false;

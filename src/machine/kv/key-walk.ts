@@ -3,10 +3,12 @@
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
 import { hasPrefix } from '../../wire/kv/partition-format.ts';
 import { type KvHashTable, keyAt } from './hash-table.ts';
+import type { ColdRecords } from './marks.ts';
 
 /** The keys that one query measures, which takes about a millisecond. */
 const MEASURED_KEYS_MAX = 8192;
 const FETCHED_BLOCKS = 16;
+const VIEWS_PER_STEP = 16;
 const scratch = new Int32Array(KEY_BYTES_MAX / 4 + 1);
 const scratchBytes = new Uint8Array(scratch.buffer);
 
@@ -76,6 +78,38 @@ export function* blocksWith(store: KvHashTable, prefix: Uint8Array, first = pref
   }
 }
 
+/** Returns the number of entries with this prefix, whose last byte must be below 0xff. */
+export function countWith(store: KvHashTable, prefix: Uint8Array): number {
+  return rankOf(store, prefix.with(-1, prefix[prefix.length - 1] + 1)) - rankOf(store, prefix);
+}
+
+/** Returns the number of entries before this key. */
+export function rankOf(store: KvHashTable, key: Uint8Array): number {
+  store.seekKey(wordsOfKey(key), 0, key.length);
+  return store.keys.rank;
+}
+
+/** One step of a scan that its caller continues. It views cold records, so that it displaces nothing from the memory. */
+export class PassingScan implements Disposable {
+  readonly #cold: ColdRecords | undefined;
+  readonly #end: number;
+
+  constructor(store: KvHashTable) {
+    this.#cold = store.keys.cold;
+    this.#end = (this.#cold?.views ?? 0) + VIEWS_PER_STEP;
+    this.#cold?.beginViews(Number.NEGATIVE_INFINITY, Number.POSITIVE_INFINITY, true);
+  }
+
+  /** True if the step has read so many runs that it should end. */
+  get isLong(): boolean {
+    return this.#cold !== undefined && this.#cold.views > this.#end;
+  }
+
+  [Symbol.dispose](): void {
+    this.#cold?.endViews();
+  }
+}
+
 /** Counts some of the live keys with this prefix, and the bytes of the keys and values. `next` is the first one left. */
 export function measureKeys(
   records: { store: KvHashTable; isExpired(block: number, logTimeMs: number): boolean },
@@ -85,8 +119,9 @@ export function measureKeys(
 ): { count: number; bytes: number; next?: Uint8Array } {
   const { store } = records;
   let [seen, count, bytes] = [0, 0, 0];
+  using scan = new PassingScan(store);
   for (const block of blocksWith(store, prefix, first)) {
-    if (seen++ === MEASURED_KEYS_MAX) return { count, bytes, next: keyOfBlock(store, block) };
+    if (seen++ === MEASURED_KEYS_MAX || scan.isLong) return { count, bytes, next: keyOfBlock(store, block) };
     if (records.isExpired(block, logTimeMs)) continue;
     count += 1;
     bytes += store.keyLength(block) + store.valueLength(block);

@@ -55,9 +55,11 @@ import {
   readPieces,
   readState,
 } from '../../wire/kv/restore-format.ts';
+import type { RunningCall } from '../paging-port.ts';
 import { beginCatchUp, CLOCK_ERROR_MS } from './downtime.ts';
 import { SWEPT_PER_STEP } from './dropped-partitions.ts';
-import { blocksWith, findKey, keyOfBlock, reserveKey, valueOfBlock, wordsOfKey } from './key-walk.ts';
+import { blocksWith, countWith, findKey, keyOfBlock, reserveKey, valueOfBlock, wordsOfKey } from './key-walk.ts';
+import { beginPreload, preloadKey, preloadPrefix } from './preload.ts';
 import type { KvRecords } from './records.ts';
 import { Region } from './region.ts';
 import { JITTER_MS } from './timer-order.ts';
@@ -174,19 +176,56 @@ export class RestoredPartitions {
     this.#leaveLoading(restore, PHASE_DISCARDING);
   }
 
-  /** Must follow the drop of the partition. Yields the entries that are not for the store, and takes the first step. */
-  *switchTo(restore: Restore, momentMs: number, logTimeMs: number, rules: number): Generator<Entry> {
+  /**
+   * Must follow the drop of the partition. Yields the entries that are not for the store, and takes the first step.
+   * It yields undefined when `call` has been interrupted.
+   */
+  *switchTo(
+    restore: Restore,
+    momentMs: number,
+    logTimeMs: number,
+    rules: number,
+    call?: RunningCall,
+  ): Generator<Entry | undefined> {
     restore.rules = rules >= OWNED_JOBS_FROM ? rules : 0;
     const leastMs = rules >= PACED_RESTORES_FROM ? -CLOCK_ERROR_MS : 0;
     restore.aheadMs = Math.max(leastMs, momentMs - logTimeMs - this.#owner.records.calendarOffset);
     const order = Uint8Array.of(...new Uint8Array(7), ORDER_OF_SWITCH);
     for (let bytes = this.#take(restore, order); bytes !== undefined; bytes = this.#take(restore, order))
       yield* readEntries(bytes);
+    while (call?.tries(() => this.#preloadPieces(restore)) === false) yield;
     this.#leaveLoading(restore, PHASE_UNPACKING);
     this.#unpack(restore, logTimeMs);
     // Overdue timers fire before the next batch, because the rest of this one would have to be refused.
     if (restore.pieces > 0 || this.#hasOverdueTimer(restore, logTimeMs)) this.#save(restore);
     else this.#end(restore);
+  }
+
+  /** Loads the cold records that the next `advance` will need. */
+  preload(): void {
+    for (const restore of this.#all) {
+      const pieces = partitionKey(RESERVED_PIECE, restore.tag);
+      if (restore.phase === PHASE_UNPACKING) this.#preloadPieces(restore);
+      else if (restore.phase === PHASE_DISCARDING)
+        preloadPrefix(this.#owner.records.store, pieces, pieces, SWEPT_PER_STEP);
+    }
+  }
+
+  /** Loads the pieces of the next `#unpack`, and the dropped values that they replace. */
+  #preloadPieces({ tag }: Restore): void {
+    const { store } = this.#owner.records;
+    const entries: Entry[] = [];
+    let [joiner, joinedBytes] = [new PieceJoiner(), 0];
+    for (const block of blocksWith(store, partitionKey(RESERVED_PIECE, tag))) {
+      const bytes = joiner.add(this.#valueOf(block));
+      if (bytes === undefined) continue;
+      joiner = new PieceJoiner();
+      joinedBytes += bytes.length;
+      for (const entry of readEntries(bytes)) entries.push(entry);
+      if (entries.length + joinedBytes / BYTES_PER_KEY >= SWEPT_PER_STEP) break;
+    }
+    beginPreload();
+    for (const { key } of entries) preloadKey(store, key, 0, key.length);
   }
 
   /** Takes one step of each restore. It must precede the expiries of each batch. */
@@ -224,9 +263,10 @@ export class RestoredPartitions {
   }
 
   /** Unpacks all that is left, for a command that cannot wait. The next `advance` ends the restores. */
-  *unpackAll(logTimeMs: number, isWanted = (_tag: Uint8Array) => true): Generator<void> {
+  *unpackAll(logTimeMs: number, isWanted = (_tag: Uint8Array) => true, call?: RunningCall): Generator<void> {
     for (const restore of this.#all.filter(({ phase, tag }) => phase === PHASE_UNPACKING && isWanted(tag))) {
-      for (; restore.pieces > 0; yield) this.#unpack(restore, logTimeMs);
+      for (; restore.pieces > 0; yield)
+        if (call?.tries(() => this.#preloadPieces(restore)) !== false) this.#unpack(restore, logTimeMs);
       this.#save(restore);
     }
   }
@@ -268,7 +308,7 @@ export class RestoredPartitions {
   }
 
   #countPieces(tag: Uint8Array): number {
-    return blocksWith(this.#owner.records.store, partitionKey(RESERVED_PIECE, tag)).toArray().length;
+    return countWith(this.#owner.records.store, partitionKey(RESERVED_PIECE, tag));
   }
 
   #removePieces(restore: Restore): void {

@@ -154,7 +154,9 @@ export class Inbox {
       cursor.number = this.#call.number = number;
       cursor.atMs = message.atMs;
       count += 1;
-      digest = Math.imul(digest ^ count, 0x9e3779b1) ^ this.#receive(message, source, cursor);
+      let effects = this.#receive(message, source, cursor);
+      for (; this.#isInterrupted; effects = this.#receive(message, source, cursor)) yield;
+      digest = Math.imul(digest ^ count, 0x9e3779b1) ^ effects;
       yield;
     }
     if (count > 0) store.write([item.put(key, encodeCursor(cursor))]);
@@ -179,9 +181,11 @@ export class Inbox {
       const { message, position } = taken;
       this.#prepareCall(batch, turn.source);
       this.#call.number = position.number;
-      const effects =
+      let effects =
         this.#turnAway(message, turn.source, position, turn.depth) ??
         this.#runDeferred(message, turn.source, position, turn.depth, admission);
+      for (; this.#isInterrupted; effects = this.#runDeferred(message, turn.source, position, turn.depth, admission))
+        yield;
       digest = Math.imul(digest ^ count, 0x9e3779b1) ^ effects;
       yield;
     }
@@ -196,6 +200,7 @@ export class Inbox {
     admission: SendPermit,
   ): number {
     const code = this.#attempt(message);
+    if (this.#isInterrupted) return 0;
     if (code === undefined) return this.#finish(message, source, position, depth, admission);
     return this.#refuse(message, source, position, depth, code);
   }
@@ -255,12 +260,18 @@ export class Inbox {
     if (kind === MESSAGE_FAILURE) return this.#keep(message, source, position, reasonOfFailure(message));
     if (this.#deferred.holdsPairOf(source, message)) return this.#defer(message, source, position);
     const code = this.#attempt(message);
+    if (this.#isInterrupted) return 0;
     if (code !== undefined) return this.#refuse(message, source, position, depth, code);
     if (staged.count === 0 || this.#call.rules < DEFERRED_MESSAGES_FROM) return recipient.commit(this.#call);
     const { next } = this.#deferred;
     const admission = next !== undefined && next.rank <= rankOf(depth, atMs) ? 'wait' : backlog.admit(depth, atMs);
     if (admission === 'wait') return this.#defer(message, source, position);
     return this.#finish(message, source, position, depth, admission);
+  }
+
+  /** True if the last attempt has waited too long for the disk. It has had no effect, and is repeated in the next step. */
+  get #isInterrupted(): boolean {
+    return this.#parts.store.port.direct.pager?.call.isInterrupted === true;
   }
 
   #attempt(message: RecordReader): string | number | undefined {

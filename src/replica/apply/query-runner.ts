@@ -12,6 +12,7 @@ import { REPLY_OK, REPLY_QUERY_FAILED, REPLY_TOO_LARGE, REPLY_UNPACKING } from '
 import { isUsageQuery } from '../../wire/kv/usage-protocol.ts';
 import { KeyUsage } from './key-usage.ts';
 import type { MachineVersion } from './machine-version.ts';
+import type { PagedCalls, QueryCaller } from './paged-calls.ts';
 import type { ApplyPhase } from './phase.ts';
 import { encodeMessage } from './query-error.ts';
 import type { StateScanner } from './state-scanner.ts';
@@ -21,12 +22,15 @@ export interface QueriedState {
   readonly phase: ApplyPhase;
   readonly version: MachineVersion;
   readonly scanner: StateScanner | undefined;
+  readonly paged?: PagedCalls | undefined;
 }
 
 export class QueryRunner {
   /** The length and the status of the last answer. */
   length = 0;
   status = REPLY_OK;
+  /** True if the last query has no answer, because it has waited too long for the disk. Its caller must run it again. */
+  isInterrupted = false;
   /** True if queries may run a user's code, which can take any time or end the thread. */
   readonly hasUserCode: boolean;
   readonly usage: KeyUsage;
@@ -53,10 +57,10 @@ export class QueryRunner {
 
   /**
    * Runs the query of `length` bytes at `offset` on the state machine. The reply may have at most `room` bytes, and is
-   * left in `bytes`. No restore may be in progress (V6).
+   * left in `bytes`. No restore may be in progress (V6). With a `caller`, the query may be interrupted.
    */
-  run(bytes: Uint8Array, words: Int32Array, offset: number, length: number, room: number): void {
-    const { phase, scanner, version } = this.#state;
+  run(bytes: Uint8Array, words: Int32Array, offset: number, length: number, room: number, caller?: QueryCaller): void {
+    const { phase, scanner, version, paged } = this.#state;
     assert(phase !== 'restoring', 'V6: a query must not run during a restore');
     heartbeat.beat();
     if (scanner !== undefined) scanner.isRead = true;
@@ -70,6 +74,29 @@ export class QueryRunner {
     query.logTimeMs = this.#logTime[0];
     const reply = this.#reply;
     reply.capacity = room < reply.bytes.length ? room : reply.bytes.length;
+    this.isInterrupted = false;
+    if (caller !== undefined && paged?.pager.hasCold === true) this.#attempt(paged, caller);
+    else this.#answer();
+    paged?.pager.check();
+  }
+
+  #attempt(paged: PagedCalls, caller: QueryCaller): void {
+    const query = this.#query;
+    const { offset, length } = query;
+    paged.beginQuery(caller, query);
+    this.#answer();
+    if (!paged.endQuery()) return;
+    query.offset = offset;
+    query.length = length;
+    this.isInterrupted = !paged.postpone(caller, query, this.#reply);
+    this.status = REPLY_OK;
+    this.length = this.#reply.length;
+  }
+
+  #answer(): void {
+    const { phase } = this.#state;
+    const query = this.#query;
+    const reply = this.#reply;
     reply.length = 0;
     try {
       if (phase === 'migrating') throw new Error('The replica is migrating its state.');

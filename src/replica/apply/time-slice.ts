@@ -121,6 +121,12 @@ export class TimeSlice {
     slowCalls.report(elapsedMs, Math.max(0, Math.min(elapsedMs, ms[CPU] - cpuBeforeMs)));
   }
 
+  /** Ends the slice now, whatever time is left. */
+  end(): void {
+    this.#ms[END] = Number.NEGATIVE_INFINITY;
+    this.isOver = this.isSpent = true;
+  }
+
   /** Adds the time since `begin` or the last charge to `workMs[0]`, and returns true if the caller must pause. */
   charge(workMs?: Float64Array): boolean {
     const ms = this.#ms;

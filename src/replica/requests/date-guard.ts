@@ -49,7 +49,7 @@ export class DateGuard {
     this.#waitedAt = -1;
   }
 
-  /** True if each query must run through `query`. */
+  /** True if each query must be followed by `judge`. */
   get judgesEach(): boolean {
     return this.#firstFreshSlot >= 0;
   }
@@ -72,12 +72,11 @@ export class DateGuard {
     return false;
   }
 
-  /** Runs `QueryRunner.run`. Returns REPLY_OK if its reply is valid, WAIT, or the status with which it is refused. */
-  query(bytes: Uint8Array, words: Int32Array, offset: number, length: number, room: number): number {
+  /** Returns REPLY_OK if the reply of the query that has just run is valid, WAIT, or the status with which it is refused. */
+  judge(): number {
     const driver = this.#driver;
     const { applier } = driver;
     const { calendarEnd } = applier;
-    applier.queries.run(bytes, words, offset, length, room);
     this.#waitedAt = -1;
     if (calendarEnd > this.#firstFreshSlot) {
       driver.clockLeadMs = Math.max(driver.clockLeadMs, this.#freshFromMs[0] - applier.calendarMs);

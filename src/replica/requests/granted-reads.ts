@@ -90,6 +90,8 @@ export class GrantedReads implements GrantReaders {
     const { commitWatermark, grant, state } = driver.replica;
     driver.readClock();
     let isLocal = state.clock[0] < grant.endMs;
+    const { paged } = driver.applier;
+    const readMs = paged?.readMs ?? 0;
     let index = 0;
     let count = 0;
     for (let at = from; at < end; at += align(words[at >> 2], RECORD_ALIGNMENT)) {
@@ -99,6 +101,8 @@ export class GrantedReads implements GrantReaders {
       if (this.#isGet(bytes, words, query, size)) grant.setUsed(true);
       if (isLocal) index = Math.max(index, this.#unapplied.indexFor(bytes, query, size, grant.floor, commitWatermark));
       isLocal &&= index <= commitWatermark;
+      // This loop cannot pause for cold records, but the leader's index needs none.
+      isLocal &&= paged?.hasWaitedSince(readMs) !== true;
       count += 1;
     }
     if (isLocal) this.#marks.countReads(count);

@@ -83,6 +83,7 @@ export interface GroupSnapshotsOptions {
   /** See `ScheduleOptions`. */
   busyInterval?(): number;
   writtenBytes?(): number;
+  leastMs?(): number;
   /** True while the disk has no space for the WAL's next segment. The group then frees as much as it can. */
   isDiskFull?(): boolean;
   /** Called before a peer's snapshot replaces the log from `slot` on. */
@@ -176,6 +177,7 @@ export class SnapshotManager {
       everyBytes: intervalOf(options),
       busyInterval: options.busyInterval,
       writtenBytes: options.writtenBytes,
+      leastMs: options.leastMs,
       everyMs,
       self: driver.replica.state.configuration.self,
       prng,

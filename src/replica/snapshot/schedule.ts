@@ -22,6 +22,8 @@ export const BUSY_MS = 10_000;
 const BUSY_STATES = 8;
 const BUSY_BYTES_MAX = 2 ** 30;
 const BUSY_FREE_SHARE = 1 / 64;
+/** On average, snapshots by time write at most 1 MiB per second of a state beyond memory. */
+const COLD_BYTES_PER_MS = 2 ** 20 / 1000;
 
 export interface ScheduleOptions {
   /**
@@ -37,6 +39,8 @@ export interface ScheduleOptions {
    * of the WAL's growth if they are more, because a short command can write much, and a replay repeats that work.
    */
   writtenBytes?: (() => number) | undefined;
+  /** Returns a time that counts instead of `everyMs` if it is longer. */
+  leastMs?: (() => number) | undefined;
   self: MemberIndex;
   prng: Prng;
 }
@@ -57,6 +61,9 @@ export function busyInterval(everyBytes: number, stateBytes: number, freeBytes: 
   if (everyBytes < SNAPSHOT_LOG_BYTES_DEFAULT) return 0;
   return Math.min(BUSY_STATES * stateBytes, BUSY_BYTES_MAX, BUSY_FREE_SHARE * freeBytes());
 }
+
+/** Returns the least time between the snapshots by time of a state beyond memory, each of which reads and writes all of it. */
+export const coldIntervalMs = (stateBytes: number): number => stateBytes / COLD_BYTES_PER_MS;
 
 export class SnapshotSchedule {
   /** The current number of WAL bytes between snapshots. It may change with the size of the snapshots. */
@@ -105,7 +112,7 @@ export class SnapshotSchedule {
         return true;
       }
     }
-    return everyMs > 0 && nowMs - this.#atMs >= everyMs * patience;
+    return everyMs > 0 && nowMs - this.#atMs >= Math.max(everyMs, this.#options.leastMs?.() ?? 0) * patience;
   }
 
   /** Returns how many bytes the WAL has grown since the snapshot became due, or 0 if it is not due by size. */

@@ -153,7 +153,10 @@ export class SnapshotWriter {
       const owed = IMAGE_BYTES_PER_LOG_BYTE * logBlocks - taking.blocks;
       const least = isFinal ? FINAL_BLOCKS_PER_TURN : 1;
       const blocks = Math.min(BLOCKS_PER_TURN_MAX, Math.max(owed, least + Math.floor(kept / KEPT_BYTES_PER_BLOCK)));
-      for (let i = 0; i < blocks && this.#taking !== undefined; i++) this.#slice(taking);
+      const { paged } = this.#driver.applier;
+      const readMs = paged?.readMs ?? 0;
+      for (let i = 0; i < blocks && this.#taking !== undefined && paged?.hasWaitedSince(readMs) !== true; i++)
+        this.#slice(taking);
     } catch (error) {
       this.#end(taking);
       giveUp(taking.target);

@@ -13,6 +13,8 @@ import {
   ROLE_JOINING,
   ROLE_REJOINING,
   ROLE_REMOVED,
+  STATUS_INDEX_PENDING_WORD,
+  STATUS_INDEX_SHARE_WORD,
 } from '../../rings/layout.ts';
 import { MemoryGauge } from '../../rings/memory-gauge.ts';
 import { StatusWriter } from '../../rings/status-block.ts';
@@ -107,6 +109,22 @@ export class GroupReporter {
     if (sizes.length < indexSizes.length) this.#post({ kind: 'indexes', groupId, incomplete: [], sizes });
     if (indexes !== undefined) this.#measureIndexes[groupId] = this.indexes.add(runner, indexes, group);
   }
+
+  /** Must follow `add` for a group whose records may leave the memory. */
+  setPaged({ groupId, status }: GroupData): void {
+    this.storeOf(groupId).isPaged = true;
+    // The new worker's first stores take the whole budget, so the indexes of its predecessor must no longer count.
+    this.#gauge.setShare(new Int32Array(status), STATUS_INDEX_SHARE_WORD, 0);
+    this.#gauge.setPending(new Int32Array(status), STATUS_INDEX_PENDING_WORD, 0);
+  }
+
+  /** Measures all stores and indexes, although they have applied nothing. */
+  readonly remeasure = (): void => {
+    for (const [groupId, store] of this.#stores) {
+      store.remeasure();
+      this.#measureIndexes[groupId]?.();
+    }
+  };
 
   statusOf(groupId: GroupId): StatusWriter {
     return this.#status.get(groupId) as StatusWriter;

@@ -30,6 +30,8 @@ import type { GroupData, IndexReport } from '../worker/protocol.ts';
 export type MeteredGroup = Pick<GroupData, 'groupId' | 'status' | 'indexSizes'>;
 
 export class IndexMeter {
+  /** True if a pager makes room for a build, which then needs no reserve. */
+  isPaged = false;
   readonly #indexes: HostedIndexes;
   readonly #words: Int32Array;
   readonly #gauge: MemoryGauge;
@@ -124,6 +126,7 @@ export class IndexMeter {
       bytes += index.entries.bytes;
       const isSized = index.state !== 'building' || !isRunning;
       if (index.isCounted || (isSized && index.entries.bytes < reserved[i])) reserved[i] = index.entries.bytes;
+      if (this.isPaged && index.state === 'building') reserved[i] = 0;
       used += reserved[i];
       pending += this.pendingBytes(i);
       if (!index.isCounted && index.state === 'complete') isSettled = false;

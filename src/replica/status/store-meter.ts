@@ -50,20 +50,24 @@ const SETTLING = 2;
 const HELD = 3;
 const SCATTERED = 4;
 const ARENA = 5;
+const IN_MEMORY = 6;
+const WATERMARK = 7;
 
 type Store = Pick<HostedMachine, 'store' | 'user'>;
 
 export class StoreMeter {
+  /** True if a pager returns the store's free memory to the system. */
+  isPaged = false;
   readonly #machine: Store;
   readonly #words: Int32Array;
   readonly #gauge: MemoryGauge;
   readonly #takesSnapshots: boolean;
   /**
-   * The store's size now, its largest size since it last shrank, its size when `#waitTicks` was last set, the memory
-   * that it holds, the freed memory up to which it is taken to be too scattered for reuse, and the most that its blocks
-   * have occupied.
+   * The store's size with its cold records, its largest size since it last shrank, its size when `#waitTicks` was last set, the memory
+   * that it holds, the freed memory up to which it is taken to be too scattered for reuse, the most that its blocks
+   * have occupied, the memory that it uses, and the watermark of the last measurement.
    */
-  readonly #sizes = Float64Array.of(-1, -1, -1, 0, 0, 0);
+  readonly #sizes = Float64Array.of(-1, -1, -1, 0, 0, 0, -1, 0);
   /** The ticks until a snapshot is due, or 0 if none is wanted. */
   #waitTicks = 0;
 
@@ -78,18 +82,26 @@ export class StoreMeter {
     this.#takesSnapshots = takesSnapshots;
   }
 
+  /** Like `measure`, after records have arrived or left. */
+  remeasure(): void {
+    this.measure(this.#sizes[WATERMARK]);
+  }
+
   /** Call it after applying slots and before replying, so that a caller who has deleted keys can write at once. */
   measure(appliedWatermark: Slot): void {
     const sizes = this.#sizes;
     const { store, user } = this.#machine;
+    sizes[WATERMARK] = appliedWatermark;
     const bytes = store?.storeBytes() ?? 0;
     this.#words[STATUS_KEYS_WORD] = (store?.storeKeys() ?? 0) - (store?.storeRecords() ?? 0);
     const history = store?.storeHistoryBytes() ?? 0;
     const buffers = history + Math.min(2 * history, LANE_BYTES_MAX) + (user?.indexes?.historyBytes ?? 0);
     this.#gauge.setBuffers(this.#words, STATUS_BUFFERS_SHARE_WORD, Math.floor(buffers / GAUGE_UNIT_BYTES));
-    const grown = Math.max(0, (store?.storeHeldBytes() ?? 0) - sizes[ARENA]);
-    if (bytes === sizes[BYTES] && grown === 0) return;
-    sizes[BYTES] = bytes;
+    const wholeBytes = bytes + (store?.storeColdBytes?.() ?? 0);
+    const grown = Math.max(this.isPaged ? -sizes[ARENA] : 0, (store?.storeHeldBytes() ?? 0) - sizes[ARENA]);
+    if (wholeBytes === sizes[BYTES] && bytes === sizes[IN_MEMORY] && grown === 0) return;
+    sizes[BYTES] = wholeBytes;
+    sizes[IN_MEMORY] = bytes;
     storeNumber(this.#words, STATUS_STORE_BYTES_WORD, bytes);
     const units = Math.floor(bytes / GAUGE_UNIT_BYTES);
     sizes[ARENA] += grown;
@@ -103,12 +115,12 @@ export class StoreMeter {
     this.#words[STATUS_REUSES_WORD] = freed > sizes[SCATTERED] ? reuses : 0;
     this.#gauge.setShare(this.#words, STATUS_STORE_SHARE_WORD, units);
     this.#gauge.setFreed(this.#words, STATUS_FREED_SHARE_WORD, freedUnits);
-    if (bytes > sizes[PEAK]) sizes[PEAK] = bytes;
-    const isHalved = 2 * bytes <= sizes[PEAK] && sizes[PEAK] - bytes >= SHRUNK_BYTES_MIN;
+    if (wholeBytes > sizes[PEAK]) sizes[PEAK] = wholeBytes;
+    const isHalved = 2 * wholeBytes <= sizes[PEAK] && sizes[PEAK] - wholeBytes >= SHRUNK_BYTES_MIN;
     const wasInTheWay = this.#isInTheWay;
     this.#isInTheWay = freed >= SHRUNK_BYTES_MIN && this.#gauge.isSpent;
     if (!(isHalved || (this.#isInTheWay && !wasInTheWay)) || !this.#takesSnapshots) return;
-    sizes[PEAK] = bytes;
+    sizes[PEAK] = wholeBytes;
     this.requestSnapshot();
     storeNumber(this.#words, STATUS_SHRUNK_WORD, appliedWatermark);
   }

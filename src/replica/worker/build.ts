@@ -60,6 +60,13 @@ export function hostsUserCode({ machine, given }: WorkerData): boolean {
   return !isMainThread && given === undefined && !Object.hasOwn(BUILTIN_MACHINES, machine);
 }
 
+function reportTick(builder: GroupBuilder, hosts: OpenedLog['host'][], verification: VerificationMonitor): void {
+  builder.reporter.report(hosts);
+  builder.paging?.tick();
+  builder.reporter.indexes.tick();
+  verification.look(hosts);
+}
+
 /**
  * Builds a worker and recovers its WALs. `onLoaded` is called once all modules and the addon are loaded, before any WAL
  * is opened, and may throw to abort the start. `addon` replaces the addon's usual binding.
@@ -134,12 +141,8 @@ export async function buildWorker(
       readClock,
       clockMs: clock.ms,
       ringClient,
-      report: () => {
-        builder.reporter.report(hosts);
-        builder.reporter.indexes.tick();
-        verification.look(hosts);
-      },
-      background: builder.reporter.indexes,
+      report: () => reportTick(builder, hosts, verification),
+      background: backgroundOf(builder),
       tickMs: data.tuning.tickMs,
       pauseMs: (data.tuning.electionTimeoutTicks * data.tuning.tickMs) / 2,
     },
@@ -150,6 +153,10 @@ export async function buildWorker(
     },
     ...closers(data, host, logs, builder),
   };
+}
+
+function backgroundOf({ reporter: { indexes }, paging }: GroupBuilder): NonNullable<LoopPorts['background']> {
+  return paging === undefined ? indexes : { work: () => indexes.work() + paging.work() };
 }
 
 /** Loads the machine with its clock and random numbers. `borrowed` holds those if the thread belongs to a test. */

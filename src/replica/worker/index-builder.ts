@@ -12,6 +12,7 @@
  */
 import { IDLE_MS } from '../../base/limits.ts';
 import type { HostedIndex, HostedIndexes } from '../../machine/hosted-machine.ts';
+import type { Pager } from '../../machine/paging/pager.ts';
 import { freeDeadBuffers } from '../../platform/memory/gc-pressure.ts';
 import type { MemoryGauge } from '../../rings/memory-gauge.ts';
 import type { Applier } from '../apply/applier.ts';
@@ -57,6 +58,8 @@ function ceilingOf({ lacksRoom, isCounted }: HostedIndex): number {
 }
 
 export class IndexBuilder {
+  /** Set if entries may leave the memory. */
+  pager: Pick<Pager, 'keepUp'> | undefined = undefined;
   readonly #clock: SliceClock;
   readonly #round: TimeSlice;
   readonly #gauge: MemoryGauge;
@@ -90,6 +93,7 @@ export class IndexBuilder {
   /** Returns a function that must be called after the group has applied slots or restored a snapshot. */
   add(group: IndexedGroup, indexes: HostedIndexes, data: MeteredGroup): () => void {
     const shard = { groupId: data.groupId, group, indexes, meter: new IndexMeter(indexes, data, this.#gauge) };
+    shard.meter.isPaged = this.pager !== undefined;
     this.#shards.push(shard);
     this.#measure(shard);
     return () => {
@@ -108,10 +112,17 @@ export class IndexBuilder {
     let leftMs = Math.min(clock.ms[0] - this.#workedAtMs, SLICE_MS);
     let steps = 0;
     do steps += this.#runRound();
-    while ((leftMs -= ROUND_MS) >= ROUND_MS);
+    while ((leftMs -= Math.max(ROUND_MS, this.#roundMs())) >= ROUND_MS);
     this.#workedAtMs = clock.ms[0];
     if (this.#busy.size === 0) this.tick();
     return steps;
+  }
+
+  /** The time of the rounds since the last call. One that has waited for the disk takes more than its share. */
+  #roundMs(): number {
+    const ms = this.#round.usedMs[0];
+    this.#round.usedMs[0] = 0;
+    return this.pager === undefined ? 0 : ms;
   }
 
   /** Call it once per tick. */
@@ -157,6 +168,10 @@ export class IndexBuilder {
       const { phase } = group.driver.applier;
       if (!group.isRunning || phase === 'restoring' || phase === 'migrating') continue;
       do {
+        if (this.pager?.keepUp() === false) {
+          round.charge();
+          return steps + 1;
+        }
         if (!this.#makeRoom(indexes)) return steps;
         indexes.step(round);
         this.#measure(shard);

@@ -108,7 +108,11 @@ function stateOf(now: Overview): string {
   if (memory === undefined) return '';
   const limit = memory.limitBytes === 0 ? '' : ` of ${bytes(memory.limitBytes)}`;
   const keys = memory.shards?.[0]?.[0] === null ? '' : `${counted(memory.keys, 'key')} · `;
-  return `In ${selfOf(now)}: ${keys}${bytes(memory.usedBytes)}${limit} of memory`;
+  const { cold } = memory;
+  const onDisk = cold
+    ? ` · ${bytes(cold.bytes)} of ${bytes(cold.limitBytes)} on disk · ${counted(cold.reads, 'cold read')}`
+    : '';
+  return `In ${selfOf(now)}: ${keys}${bytes(memory.usedBytes)}${limit} of memory${onDisk}`;
 }
 
 /** Most machines send nothing, so the figures appear only while there are messages. */

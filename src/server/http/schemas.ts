@@ -42,7 +42,7 @@ const SHARD_PROBLEMS = { ...each('error divergence refusal', STRING), isForked: 
 const MEMORY = { ...each('usedBytes limitBytes', INTEGER), isFull: BOOLEAN };
 const ENGINE = {
   durability: STRING,
-  memory: object({ ...MEMORY, budgetBytes: INTEGER }),
+  memory: object({ ...MEMORY, ...each('budgetBytes coldBytes coldLimitBytes coldReads', INTEGER), coldReadMs: NUMBER }),
   workers: arrayOf(ref('WorkerStatus')),
 };
 const ENGINE_OPTIONAL = {
@@ -174,7 +174,10 @@ const OVERVIEW_SCHEMAS = {
       ...each('canBreak durable', BOOLEAN),
       ...each('p50 p99 lost', orNull(NUMBER)),
       stages: orNull(arrayOf(arrayOf(NUMBER))),
-      memory: object({ ...MEMORY, keys: INTEGER, shards: arrayOf(arrayOf(orNull(INTEGER))) }),
+      memory: object(
+        { ...MEMORY, keys: INTEGER, shards: arrayOf(arrayOf(orNull(INTEGER))) },
+        { cold: object(each('bytes limitBytes reads', INTEGER)) },
+      ),
       problems: arrayOf(object({ level: LEVEL, since: NUMBER, ...each('what why where command', STRING) })),
       nodes: arrayOf(ref('MemberOverview')),
       events: arrayOf(object({ at: NUMBER, text: STRING, level: LEVEL })),

@@ -44,6 +44,7 @@ const FLAGS = [
   list('only', 'the episodes to draw from', (name) => Object.hasOwn(STORY_EPISODES, name)),
   flag('notices', 'three voters with forced vote notices in every story'),
   flag('costs', 'a user machine whose calls take time in every story'),
+  flag('cold', 'records on slow disks in every story'),
   flag('partitions', 'a machine with partitions in every story'),
   flag('archive', 'an archive in every story, which ends with the loss of all hosts'),
   flag('processes', 'run on real processes'),
@@ -76,12 +77,13 @@ await runCommand('npm run verify -- nodes', FLAGS, async (values) => {
   const costs = values['costs'] === true;
   const partitions = values['partitions'] === true;
   const archive = values['archive'] === true;
+  const cold = values['cold'] === true;
   const shards = values['shards'] as number | undefined;
-  const options = { episodes, shards, only, notices, costs, partitions, archive, without: omitted };
+  const options = { episodes, shards, only, notices, costs, cold, partitions, archive, without: omitted };
   const totals = new Totals();
   const failures: NodesResult[] = [];
   const printReplay = (seed: number, without: readonly string[]): void => {
-    const flags = `${without.length > 0 ? ` --without '${without}'` : ''}${only ? ` --only '${only}'` : ''}${notices ? ' --notices' : ''}${costs ? ' --costs' : ''}${partitions ? ' --partitions' : ''}${archive ? ' --archive' : ''}${shards ? ` --shards ${shards}` : ''}${isReal ? ' --processes' : ''}`;
+    const flags = `${without.length > 0 ? ` --without '${without}'` : ''}${only ? ` --only '${only}'` : ''}${notices ? ' --notices' : ''}${costs ? ' --costs' : ''}${cold ? ' --cold' : ''}${partitions ? ' --partitions' : ''}${archive ? ' --archive' : ''}${shards ? ` --shards ${shards}` : ''}${isReal ? ' --processes' : ''}`;
     console.log(
       `  replay: npm run verify -- nodes --from ${seed} --seeds 1${episodes ? ` --episodes ${episodes}` : ''}${flags} --trace`,
     );

@@ -3,10 +3,11 @@ import * as assert from 'uvu/assert';
 import { MemoryLimit } from '../../../src/coordinator/memory-limit.ts';
 import { BY_ADDRESS_SPACE, MemoryGauge, GAUGE_UNIT_BYTES as UNIT } from '../../../src/rings/memory-gauge.ts';
 
-/** Nodes 1, 2, … with these limits, in units of the gauge. */
-function cluster(...limits: number[]) {
+/** Nodes 1, 2, … with these limits, in units of the gauge. A pair also has the limit of the cold part. */
+function cluster(...limits: (number | [number, number])[]) {
   const members = limits.map((_, index) => index + 1);
-  const nodes = limits.map((units, index) => {
+  const nodes = limits.map((both, index) => {
+    const [units, coldUnits = 0] = [both].flat();
     const gauge = new MemoryGauge(new SharedArrayBuffer(128));
     gauge.setLimit(units * UNIT);
     const warnings: string[] = [];
@@ -16,6 +17,7 @@ function cluster(...limits: number[]) {
       send: (to, message) => nodes[to - 1].limit.onPeerMessage(index + 1, message),
       warn: (text) => warnings.push(text),
       shards: 1,
+      coldBytesMax: coldUnits * UNIT,
       state: {
         get isFull() {
           return gauge.isFull;
@@ -107,6 +109,21 @@ test("a member's buffers lower the limit of the others, for as long as it says s
   small.limit.forget(1);
   for (let i = 0; i < 3; i++) for (const { limit } of [small, large]) limit.check();
   assert.equal(large.seen(), [50, 2]);
+});
+
+test('what is cold beyond the room of the smallest member counts as used, and both limits cause a warning', () => {
+  const { members, nodes } = cluster([100, 1000], [100, 500], 300);
+  const [{ gauge, limit, warnings }] = nodes;
+  for (const other of nodes.slice(1)) other.limit.announce(1);
+  assert.is(gauge.coldLimitBytes / UNIT, 200, 'a member without the setting has the rest of its memory');
+  members.pop();
+  const shares = new Int32Array(1);
+  gauge.setCold(shares, 0, 450);
+  limit.check();
+  assert.equal([gauge.coldLimitBytes / UNIT, gauge.usedBytes, warnings.length], [500, 0, 1]);
+  assert.match(warnings[0], 'raise coldBytesMax');
+  gauge.setCold(shares, 0, 600);
+  assert.equal([gauge.usedBytes / UNIT, gauge.isFull], [100, true]);
 });
 
 test.run();

@@ -218,9 +218,14 @@ export class Host {
 
   /** Terminates a group worker. The caller must run in the node's process. */
   crashWorker(): void {
-    this.#crashed = this.process;
+    this.expectCrash();
     this.node?.terminateWorker(0);
     if (this.process !== undefined) this.process.failsThreadStart = true;
+  }
+
+  /** Allows a worker of the present process to exit. */
+  expectCrash(): void {
+    this.#crashed = this.process;
   }
 
   /** Runs `action` in the node's process, or in a new one as a tool. Rejects if the process ends first. */

@@ -35,7 +35,7 @@ export interface NodesResult {
 }
 
 /** The shares of the stories that have these parts. Tests select lower seeds for their stories, so those have none. */
-const LATE_SHARES = { partitions: 0.15, archive: 0.25 };
+const LATE_SHARES = { partitions: 0.15, archive: 0.25, cold: 0.3 };
 const LATE_FROM_SEED = 5000;
 /** The share of those later stories in which callers confirm their reads at any distance. Most links are far. */
 const FAR_STANDINGS_SHARE = 0.7;
@@ -115,14 +115,14 @@ export class Run {
     const { operator } = this;
     const { world, history } = operator.around;
     const options = typeof script === 'function' ? {} : script;
-    const [partitions, archive] = (['partitions', 'archive'] as const).map(
+    const [partitions, archive, cold] = (['partitions', 'archive', 'cold'] as const).map(
       (part) =>
         options[part] === true ||
         (this.#seed >= LATE_FROM_SEED && new Prng(this.#seed).fork(part).chance(LATE_SHARES[part])),
     );
     world.asksFarMembers =
       this.#seed >= LATE_FROM_SEED && new Prng(this.#seed).fork('standings').chance(FAR_STANDINGS_SHARE);
-    const story = new Story(new Prng(this.#seed).fork('story'), { ...options, partitions, archive });
+    const story = new Story(new Prng(this.#seed).fork('story'), { ...options, partitions, archive, cold });
     this.story = story;
     if (typeof script !== 'function' && script.shards !== undefined) operator.around.settings.shards = script.shards;
     await world.run(() =>

@@ -20,6 +20,7 @@ import { SPARE_EPISODES } from '../episodes/spares.ts';
 import { PAUSED_SLOTS } from '../workloads/cost-workload.ts';
 import { Workloads } from '../workloads/workloads.ts';
 import { Clients } from './clients.ts';
+import { drawColdDisks } from './cold-disks.ts';
 import { Coverage } from './coverage.ts';
 import type { Host } from './host.ts';
 import { MACHINE_KINDS, type Release, releaseOf, urlOf } from './ledger.ts';
@@ -161,7 +162,7 @@ export interface StoryOptions {
   shards?: number | undefined;
   /** By default, the seed draws the number. */
   episodes?: number | undefined;
-  /** The parts to leave out: features, episodes by name or by number, `overlaps`, `machine`, `standbys`, `workers`, `grants`, `notices`, `costs`, `partitions` and `archive`. */
+  /** The parts to leave out: features, episodes by name or by number, `overlaps`, `machine`, `standbys`, `workers`, `grants`, `notices`, `costs`, `cold`, `partitions` and `archive`. */
   without?: readonly string[];
   /** The episodes to draw from, whenever one of them is possible. */
   only?: readonly string[] | undefined;
@@ -169,6 +170,8 @@ export interface StoryOptions {
   notices?: boolean;
   /** If true, the story begins with a user machine, whose calls take time. */
   costs?: boolean;
+  /** If true, most hosts keep a part of their records on a slow disk. */
+  cold?: boolean;
   /** If true, the story's machine has partitions, and its tenants also use a remote client. */
   partitions?: boolean;
   /** If true, the cluster has an archive, and ends by losing all hosts. */
@@ -177,7 +180,7 @@ export interface StoryOptions {
 
 /** True if `StoryOptions.without` can name `part`. */
 export const isPart = (part: string): boolean =>
-  /^(\d+|overlaps|machine|messages|standbys|workers|grants|notices|costs|partitions|archive)$/.test(part) ||
+  /^(\d+|overlaps|machine|messages|standbys|workers|grants|notices|costs|cold|partitions|archive)$/.test(part) ||
   Object.hasOwn(SHARES, part) ||
   Object.hasOwn(STORY_EPISODES, part);
 
@@ -202,6 +205,7 @@ export class Story {
   readonly #forcesNotices: boolean;
   readonly #forcesCosts: boolean;
   readonly #hasPartitions: boolean;
+  readonly #isCold: boolean;
   readonly #hasArchive: boolean;
 
   constructor(prng: Prng, options: StoryOptions) {
@@ -210,6 +214,7 @@ export class Story {
     this.#forcesCosts = options.costs === true;
     this.#hasPartitions = options.partitions === true;
     this.#hasArchive = options.archive === true;
+    this.#isCold = options.cold === true;
     this.#only = only;
     this.#prng = prng;
     this.#episodes = episodes;
@@ -265,6 +270,7 @@ export class Story {
     if (around.world.forcesNotices) features.add('notices');
     if ((this.#prng.fork('costs').chance(COSTS_SHARE) || this.#forcesCosts) && this.#uses('costs'))
       features.add('costs');
+    if (this.#isCold && this.#uses('cold')) drawColdDisks(operator, this.#prng.fork('cold'));
     const stage = createStage(operator, this.coverage, features, this.#prng.fork('workloads'));
     const { workloads } = stage;
     this.#addArchive(stage);

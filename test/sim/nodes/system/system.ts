@@ -22,6 +22,7 @@ import { loadNative } from '../../../../src/platform/addon/binding.ts';
 import { collectGarbage } from '../../../../src/platform/memory/gc-pressure.ts';
 import { RING_DATA_BYTES } from '../../../../src/rings/layout.ts';
 import { slowDiskHooks } from '../episodes/slow-disks.ts';
+import { coldDiskHooks } from '../harness/cold-disks.ts';
 import { costHooks } from '../harness/costs.ts';
 import { ReplicaOracle } from '../harness/replicas.ts';
 import { noticeHooks } from '../workloads/notice-workload.ts';
@@ -116,6 +117,7 @@ export class System {
     for (const [prototype, methods] of noticeHooks(() => this.#run.world)) this.#replace(prototype, methods);
     for (const [prototype, methods] of standingHooks(() => this.#run.world)) this.#replace(prototype, methods);
     for (const [target, methods] of costHooks(() => this.#run.world)) this.#replace(target, methods);
+    for (const [target, methods] of coldDiskHooks(() => this.#run.world)) this.#replace(target, methods);
     this.#replace(...slowDiskHooks(() => this.#run.world));
     const onError = (error: unknown): void => this.#run.world.onError(error);
     for (const event of ['uncaughtException', 'unhandledRejection']) {

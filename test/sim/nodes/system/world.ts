@@ -7,7 +7,9 @@
  * has to drop or delay its events.
  */
 import { Prng } from '../../../../src/base/prng.ts';
+import type { PagingLimits } from '../../../../src/machine/paging/pager.ts';
 import type { GroupRunner } from '../../../../src/replica/worker/group-runner.ts';
+import type { MemoryScratch } from '../../../support/memory-scratch.ts';
 import type { Disk } from './disk.ts';
 import { showToolSources } from './tool-sources.ts';
 
@@ -85,6 +87,12 @@ export class Process {
   }
 }
 
+export interface ColdDisk {
+  limits: PagingLimits;
+  /** Returns the time of the next access, and may set its fault. */
+  onAccess(file: MemoryScratch): number;
+}
+
 export class World {
   /** Virtual milliseconds since the start. */
   now = 0;
@@ -108,6 +116,8 @@ export class World {
   confirmedReads = 0;
   /** Returns the cost of one call of a user's machine on the running thread, in milliseconds. */
   costOf: ((nominalMs: number) => number) | undefined;
+  /** Returns the scratch disk of a host whose records may leave the memory (cold-disks.ts). */
+  coldDiskOf: ((host: number) => ColdDisk | undefined) | undefined;
   /** Is called on a worker's thread whenever an iteration leaves a slot of `group` paused. */
   onPause: ((group: GroupRunner) => void) | undefined;
   /** The calls of the volume that all hosts share (shared-volume.ts), if there is one. */

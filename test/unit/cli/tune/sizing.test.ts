@@ -35,4 +35,11 @@ test('the fewest shards hold twice the state, in 8 GiB each and in a Map each', 
   assert.equal([shardsToHold(1e8, 64, false), shardsToHold(1e8, 64, true)], [4, 16]);
 });
 
+test('with coldBytesMax, the state needs a tenth of the memory and of the shards, and more disk', () => {
+  const [whole, paged] = [false, true].map((isPaged) => sizeOf({ ...SMALL, keys: 1e9, isPaged }));
+  assert.ok(paged.memoryBytes < whole.memoryBytes / 9 && paged.coldBytes > 1.28e11);
+  assert.is(paged.diskBytes, whole.diskBytes + paged.coldBytes);
+  assert.is(shardsToHold(1e8, 512, true, true), 2);
+});
+
 test.run();

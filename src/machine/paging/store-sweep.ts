@@ -1,0 +1,154 @@
+/**
+ * Passes over the leaves of one store in key order, a few at a time. The hot path records no accesses. Instead, each leaf
+ * is visited when it has collected the most since its last visit, which rewrites the least.
+ *
+ *   evict   moves records to the disk
+ *   tidy    returns what evictions and deletes have left unused: pages of the arena, and space in the file
+ */
+import { ARENA_PAGE_MASK, ARENA_PAGE_WORDS } from '../kv/arena.ts';
+import type { KvHashTable } from '../kv/hash-table.ts';
+import type { ResidencyWindow } from '../paging-port.ts';
+import type { Attempts } from './attempts.ts';
+import { ColdLeaves } from './cold-leaves.ts';
+import { LeafEviction, mayMove } from './leaf-eviction.ts';
+import type { RunFile } from './run-file.ts';
+import { HOLD, RECORDS } from './run-table.ts';
+
+/** A step ends after this many leaves, or at the first one that has needed the disk. */
+const LEAVES_PER_STEP = 64;
+/** A pass that frees less than this share of the store's memory is not repeated until the store has grown by as much. */
+const FRUITFUL_SHARE = 1 / 16;
+/** An arena may hold this share of its blocks, and this many bytes, as free memory. */
+const FREE_SHARE = 1 / 4;
+const FREE_BYTES = 2 * 4 * ARENA_PAGE_WORDS;
+/** The file is tidied if its runs have this many times the records of the store. Each run above the second ratio is then dropped. */
+const STALE_RATIO = 1.5;
+const STALE_RUN_RATIO = 1.25;
+
+export class StoreSweep {
+  readonly store: KvHashTable;
+  readonly cold: ColdLeaves;
+  readonly #file: RunFile;
+  readonly #attempts: Attempts;
+  readonly #eviction: LeafEviction;
+  /** The rank at which eviction goes on, and what this pass has freed. */
+  #hand = 0;
+  #freedBytes = 0;
+  /** The memory that the last pass could not free, or 0. */
+  #keptBytes = 0;
+  /** The rank at which tidying goes on, or -1. */
+  #tidied = -1;
+  /** The free memory and the stale records that the last tidying has left. */
+  #leftBytes = 0;
+  #leftRecords = 0;
+
+  constructor(store: KvHashTable, file: RunFile, attempts: Attempts, window: ResidencyWindow | undefined) {
+    this.store = store;
+    this.cold = new ColdLeaves(store, file, attempts, window);
+    this.#file = file;
+    this.#attempts = attempts;
+    this.#eviction = new LeafEviction(store, this.cold, file);
+  }
+
+  /** What `evict` may be able to free. */
+  get evictableBytes(): number {
+    const { blockBytes, count } = this.store;
+    return count > this.cold.count ? blockBytes - (1 + FRUITFUL_SHARE) * this.#keptBytes : 0;
+  }
+
+  /** Forgets that the last pass of `evict` has been in vain. */
+  retryEviction(): void {
+    this.#keptBytes = 0;
+  }
+
+  /** The same for `tidy`. */
+  retryTidying(): void {
+    this.#leftBytes = this.#leftRecords = 0;
+  }
+
+  /** Takes one step. Returns true at the end of a pass. */
+  evict(runBytes: number): boolean {
+    const { store, cold } = this;
+    const before = store.blockBytes;
+    const { accesses } = this.#file;
+    const wasShown = cold.window?.suspend();
+    try {
+      store.beginPaging();
+      for (let n = 0; n < LEAVES_PER_STEP && this.#hand < store.count && this.#file.accesses === accesses; n++) {
+        this.#hand -= store.keys.seekLeaf(this.#hand);
+        const { leafCount } = store.keys;
+        if (!this.#isHeld() && !this.#eviction.evict(runBytes)) break;
+        this.#hand += leafCount;
+      }
+      store.slots.shrink(store.count - cold.count);
+    } finally {
+      if (wasShown === true) cold.window?.resume();
+    }
+    this.#freedBytes += before - store.blockBytes;
+    if (this.#hand < store.count) return false;
+    this.#keptBytes = this.#freedBytes < FRUITFUL_SHARE * store.blockBytes ? store.blockBytes : 0;
+    this.#hand = this.#freedBytes = 0;
+    return true;
+  }
+
+  #isHeld(): boolean {
+    return this.#attempts.isHeld(this.cold.runs.get(this.store.keys.leaf, HOLD));
+  }
+
+  get #unusedBytes(): number {
+    return this.store.heldBytes - this.store.blockBytes;
+  }
+
+  get #staleRecords(): number {
+    return this.cold.stored - STALE_RATIO * this.store.count;
+  }
+
+  get needsTidying(): boolean {
+    if (this.#tidied >= 0 || this.#staleRecords > 2 * this.#leftRecords) return true;
+    return this.store.keys.hasMarks && this.#unusedBytes > this.#leftBytes + this.#freeBytesMax;
+  }
+
+  get #freeBytesMax(): number {
+    return FREE_SHARE * this.store.blockBytes + FREE_BYTES;
+  }
+
+  /** Takes one step. A pass moves the blocks out of the arena's last pages, and ends by returning those to the system. */
+  tidy(): void {
+    const { store, cold } = this;
+    const wasShown = cold.window?.suspend();
+    try {
+      if (this.#tidied < 0) {
+        this.#tidied = 0;
+        cold.releaseBuffer();
+        store.arena.closePages(Math.ceil(((1 + FREE_SHARE / 2) * store.blockBytes) / (4 * ARENA_PAGE_WORDS)));
+      }
+      for (let n = 0; n < LEAVES_PER_STEP && this.#tidied < store.count; n++) if (this.#tidyLeaf()) break;
+      store.slots.shrink(store.count - cold.count);
+      if (this.#tidied < store.count) return;
+      store.arena.discardEmptyPages();
+      this.#tidied = -1;
+      this.#leftBytes = this.#unusedBytes > this.#freeBytesMax ? this.#unusedBytes : 0;
+      this.#leftRecords = Math.max(0, this.#staleRecords);
+    } finally {
+      if (wasShown === true) cold.window?.resume();
+    }
+  }
+
+  /** Returns true if the leaf had a stale run. Its records then stay in memory, and are written anew when they next leave. */
+  #tidyLeaf(): boolean {
+    const { store, cold } = this;
+    const { keys } = store;
+    this.#tidied -= keys.seekLeaf(this.#tidied);
+    const { leaf, leafPage: page, leafCount: count } = keys;
+    const start = leaf & ARENA_PAGE_MASK;
+    this.#tidied += count;
+    for (let at = start + 1; at <= start + count; at++)
+      if (page[at] > 0 && store.arena.isClosed(page[at]) && mayMove(store, page[at]))
+        page[at] = store.relocate(page[at]);
+    if (!cold.hasRun(leaf) || cold.runs.get(leaf, RECORDS) <= STALE_RUN_RATIO * count) return false;
+    cold.load(leaf, page, start);
+    cold.drop(leaf);
+    keys.joinLeaf();
+    return true;
+  }
+}

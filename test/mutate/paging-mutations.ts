@@ -1,0 +1,56 @@
+/** Mistakes in moving records between the memory and the disk. */
+import { type Mutation, m } from './mutation.ts';
+
+const LEAVES = 'machine/paging/cold-leaves';
+const EVICTION = 'machine/paging/leaf-eviction';
+const SWEEP = 'machine/paging/store-sweep';
+const FILE = 'machine/paging/run-file';
+const ATTEMPTS = 'machine/paging/attempts';
+const INDEX = 'machine/kv/ordered-index';
+const PAGER = ['unit/machine/paging/pager'];
+const CALLS = ['unit/machine/paging/attempts'];
+
+export const PAGING_MUTATIONS: readonly Mutation[] = [
+  m(EVICTION, 'page[first - 1] = this.#count;', '', "paging: a mark lies outside a leaf's sorted part", PAGER),
+  m(
+    'machine/kv/hash-table',
+    'this.slots.unlink(hash, block);\n        this.release(block);\n        return hash;',
+    'return hash;',
+    'paging: a record is a block and a mark',
+    PAGER,
+  ),
+  m('machine/kv/hash-table', '!this.#hasKey(block, padded, 0, length)', 'false', 'paging: a mark is trusted', PAGER),
+  m(
+    INDEX,
+    'this.#loseRun(leaf);\n        const page',
+    ';\n        const page',
+    'paging: two leaves share a run',
+    PAGER,
+  ),
+  m('machine/paging/pager', '!this.call.isRunning', 'true', 'paging: records leave during a call', PAGER),
+  m(LEAVES, '!this.#isViewing || this.#attempts', 'this.#attempts', 'paging: a command changes a viewed block', PAGER),
+  m(LEAVES, 'this.window?.suspend()', 'false', 'paging: another thread misses a load', PAGER),
+  m(SWEEP, 'store.beginPaging();', 'store.arena.fixFirstPage();', 'paging: a lookup misses cold records', PAGER),
+  m(INDEX, 'page[at + i] < 0', 'false', 'paging: another thread takes a mark for an address', PAGER),
+  m(FILE, ' | 0) !== checksum', ' | 0) === null', 'paging: a damaged run is used', PAGER),
+  m(EVICTION, 'unit === NO_ROOM', 'false', 'paging: a failed write loses its records', PAGER),
+  m('replica/apply/paged-calls', 'this.pager.check();', '', 'paging: a handler hides a failed read', CALLS),
+  m(ATTEMPTS, 'waitedMs <= this.waitMs', 'true', 'paging: a command is never interrupted', CALLS),
+  m(
+    'machine/store-backed/store-machine',
+    'call?.isInterrupted !== true',
+    'true',
+    'paging: an interrupted attempt is committed',
+    CALLS,
+  ),
+  m(SWEEP, '!this.#isHeld() && ', '', "paging: a repeated command's records leave again", CALLS),
+  m('machine/hosting/request-records', ' && isFirst && ', ' && ', 'paging: a repeated request is a late copy', CALLS),
+  m(SWEEP, 'store.arena.discardEmptyPages();', '', 'paging: free pages stay', PAGER),
+  m(
+    EVICTION,
+    'isChanged ||= !isCopy;',
+    'isChanged = true;',
+    'paging: records that were only read are written again',
+    PAGER,
+  ),
+];

@@ -1,0 +1,89 @@
+/** Commands that wait for the disk are discarded and repeated. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { LATEST_LEVEL, rulesOf } from '../../../../src/base/rules.ts';
+import { combineMachines, defineMachine } from '../../../../src/index.ts';
+import type { StoreState } from '../../../../src/machine/definition/store-state.ts';
+import { ScratchFailure } from '../../../../src/machine/paging/run-file.ts';
+import { encodeOperation } from '../../../../src/wire/kv/message-commands.ts';
+import { OP_DROP } from '../../../../src/wire/kv/partition-format.ts';
+import { encodeRequest, REQUEST_REPLY_HEADER_BYTES } from '../../../../src/wire/kv/request.ts';
+import { RequestNumbers } from '../../../../src/wire/kv/request-numbers.ts';
+import { KV_OK } from '../../../../src/wire/kv/single-key.ts';
+import { AppliedMachine } from '../../../support/applied-machine.ts';
+import { slowDisk } from '../../../support/memory-scratch.ts';
+
+const test = suite('machine/paging/attempts');
+const KEY = '{a}k';
+const VALUES = 40;
+
+/** Adds 1 to each value, and returns their earlier sum. It swallows every error. */
+function raise(state: StoreState): number {
+  let sum = 0;
+  for (let n = 0; n < VALUES; n++) {
+    try {
+      const value = state.get<number>(`v${n}`) ?? 0;
+      state.put(`v${n}`, value + 1);
+      sum += value;
+    } catch {}
+  }
+  return sum;
+}
+
+const careless = defineMachine({ state: 'store', apply: raise, query: () => null });
+const machine = combineMachines({ name: 'sums', version: 1, transactions: 'partitioned', kinds: { '': careless } });
+
+/** Each value has a run of its own. Records leave at every pause, unless they are held. */
+function open(waitMs: number) {
+  const [slice, pager] = slowDisk({ runBytes: 4, waitMs });
+  const shard = new AppliedMachine(machine as never, {}, { kind: 'partitioned' }, slice, pager);
+  const pauses: number[] = [];
+  shard.raiseRules(rulesOf(LATEST_LEVEL, true));
+  const fill = (): void => {
+    shard.propose(KEY, 0);
+    pager.drain();
+    let { readMs } = pager.file;
+    shard.onPause = () => {
+      pauses.push(pager.file.readMs - readMs);
+      assert.ok(pauses.length <= 2 * VALUES, 'the command gets no further');
+      pager.drain();
+      readMs = pager.file.readMs;
+    };
+  };
+  return { shard, pager, pauses, fill };
+}
+
+test('a command is repeated until it has its records, although its handler catches the interruption', () => {
+  const { shard, pager, pauses, fill } = open(3);
+  fill();
+  assert.is(shard.propose(KEY, 0), VALUES);
+  assert.ok(pauses.length >= VALUES / 10 && Math.max(...pauses) <= 10, `${pauses}`);
+  assert.is(shard.propose(KEY, 0), 2 * VALUES);
+  pager.drain();
+  assert.ok(shard.machine.store?.storeColdBytes?.(), 'the hold has ended');
+});
+
+test('a repeated request is no late copy of itself', () => {
+  const { shard, pauses, fill } = open(0);
+  shard.apply(encodeOperation(OP_DROP, [], Buffer.from('{a}')));
+  fill();
+  const command = shard.protocol.encodeCommand(KEY, 0);
+  const request = encodeRequest(new Uint8Array(16), new Uint8Array(8), 60_000, command).slice();
+  new RequestNumbers().stamp(request);
+  const [reply] = shard.apply(request);
+  assert.ok(pauses.length > 0);
+  assert.is(reply[0], KV_OK);
+  assert.is(shard.protocol.decodeReply(reply.subarray(REQUEST_REPLY_HEADER_BYTES)), VALUES);
+});
+
+test('a failed read ends the slot, although the handler catches it', () => {
+  const { shard, pager, fill } = open(Infinity);
+  fill();
+  pager.scratch.fault = 'read';
+  assert.throws(
+    () => shard.propose(KEY, 0),
+    (error: unknown) => error instanceof ScratchFailure,
+  );
+});
+
+test.run();
