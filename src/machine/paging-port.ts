@@ -23,6 +23,8 @@ export interface RunningCall {
   tries(read: () => void): boolean;
   /** Interrupts the call here, and returns true, if its caller can repeat it. */
   pause(): boolean;
+  /** The same, but only if the attempt has waited too long. */
+  pauseIfOverdue(): boolean;
 }
 
 export interface Paging<Store> {

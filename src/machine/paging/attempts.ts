@@ -124,6 +124,10 @@ export class Attempts implements RunningCall {
     return (this.isInterrupted = this.#caller !== undefined);
   }
 
+  pauseIfOverdue(): boolean {
+    return this.#caller !== undefined && this.#isOverdue() && this.pause();
+  }
+
   /**
    * Leaves a run in the file's `input`, or throws. The first read of an attempt is never refused, and neither is a call
    * that may have changed the state. A handler can catch what this throws, but that only ends an attempt that is discarded.

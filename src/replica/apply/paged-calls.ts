@@ -25,6 +25,7 @@ export class PagedCalls {
   readonly #machine: HostedMachine;
   readonly #slice: TimeSlice | undefined;
   readonly #commands = new Caller();
+  readonly #images = new Caller();
   /** The holds of the postponed queries, by their checksums. A wrong match only costs time. */
   readonly #postponed = new Map<number, number>();
   #batch: HostedBatch | undefined = undefined;
@@ -94,6 +95,20 @@ export class PagedCalls {
       return steps.next();
     } finally {
       this.#end();
+    }
+  }
+
+  /** Takes the next chunk of an image. Returns undefined if that needs a further call. */
+  nextChunk(image: Iterator<Uint8Array>): IteratorResult<Uint8Array> | undefined {
+    const { call } = this.pager;
+    call.begin(this.#images);
+    try {
+      const next = image.next();
+      return call.isInterrupted ? undefined : next;
+    } finally {
+      call.end();
+      // An image goes on where it has paused, so nothing must stay loaded for it.
+      call.release(this.#images);
     }
   }
 

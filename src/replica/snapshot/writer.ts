@@ -205,7 +205,10 @@ export class SnapshotWriter {
    */
   #slice(taking: Taking): void {
     if (taking.chunk === undefined) {
-      const { value, done } = ofMachine(() => taking.image.next());
+      const { paged } = this.#driver.applier;
+      const next = ofMachine(() => (paged === undefined ? taking.image.next() : paged.nextChunk(taking.image)));
+      if (next === undefined) return;
+      const { value, done } = next;
       if (done === true) {
         taking.encoder.end(taking.tail);
         taking.target.publish();

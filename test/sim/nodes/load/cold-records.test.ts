@@ -5,6 +5,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { Node } from '../../../../src/handles/node.ts';
+import { kv } from '../../../../src/index.ts';
 import { WAIT_MS } from '../../../../src/machine/paging/pager.ts';
 import { dropPartition } from '../../../../src/machine-calls/drop-partition.ts';
 import { effort } from '../../../support/effort.ts';
@@ -23,7 +24,7 @@ const wide = (version: number): string =>
 const RECORDS = 300;
 const READ_MS = 4;
 const KEY = '{a}wide';
-const NAMES = seedsFrom(1, RECORDS).map((n) => `{a}entry${n}`);
+const NAMES = seedsFrom(1, RECORDS).map((n) => `entry${n}`);
 const SLOW = { timeout: 60_000 };
 
 class Scene {
@@ -109,21 +110,24 @@ scripted(
   Infinity,
 );
 
-scripted('commands, queries, timers and messages cause no election', wide(1), async (scene) => {
+scripted('commands and queries cause no election', wide(1), async (scene) => {
   await scene.expectCalm('a command', async () => assert.is(await scene.call('propose', {}), 0));
   await scene.expectCalm('a query', () => scene.expectSum(1));
+});
+
+scripted('nor do timers and messages', wide(1), async (scene) => {
   await scene.expectCalm('a timer', async () => {
     await scene.call('propose', { timer: true });
     await scene.operator.around.world.sleep(2500);
   });
   await scene.expectCalm('a message', () => scene.call('propose', { send: KEY }, '{a}sender'));
-  await scene.expectSum(3);
+  await scene.expectSum(2);
 });
 
 scripted('nor do a listing of an index and the drop of a partition', wide(1), async (scene) => {
   await scene.expectCalm('a listing', async () => {
     // biome-ignore lint/suspicious/noExplicitAny: reason: the node has no types
-    const rows = await scene.at((node: any) => Array.fromAsync(node.partition('a').index('byValue').list([], SLOW)));
+    const rows = await scene.at((node: any) => Array.fromAsync(node.index('byValue').list(['a'], SLOW)));
     assert.is(rows.length, RECORDS);
   });
   await scene.expectCalm('a drop', () =>
@@ -132,14 +136,15 @@ scripted('nor do a listing of an index and the drop of a partition', wide(1), as
   await scene.expectSum(0);
 });
 
-scripted('nor does a migration, once the members have loaded their snapshots', wide(1), async (scene) => {
+scripted('nor does a migration, at the end of a deployment', wide(1), async (scene) => {
   const { operator, hosts } = scene;
   const [leader, ...followers] = hosts;
   for (const host of [...followers, leader]) {
     await host.stop('close');
     await scene.rest();
     host.machine = wide(2);
-    scene.longestMs = 0;
+    // A start replays the log without pauses, before the node has links.
+    host.onLog = (text) => void (text.includes(' is up') && (scene.longestMs = 0));
     host.start();
     if (host !== leader) await operator.ready();
   }
@@ -157,15 +162,15 @@ for (const machine of ['kv', wide(1)])
     machine,
     async (scene) => {
       const entries = NAMES.map((name): [string, string] => [name, name]);
-      const prefix = '{a}entry';
+      const prefix = 'entry';
       const expectAll = async (call: (node: Node) => Promise<unknown[]>): Promise<void> =>
         assert.is((await scene.at(call)).filter(Boolean).length, RECORDS);
-      await scene.at((node) => node.store.putMany(entries, SLOW));
-      await scene.expectCalm('putMany', () => scene.at((node) => node.store.putMany(entries, SLOW)));
-      await scene.expectCalm('getMany', () => expectAll((node) => node.store.getMany(NAMES, SLOW)));
-      await scene.expectCalm('list', () => expectAll((node) => Array.fromAsync(node.store.list({ prefix }, SLOW))));
+      await scene.at((node) => kv(node).putMany(entries, SLOW));
+      await scene.expectCalm('putMany', () => scene.at((node) => kv(node).putMany(entries, SLOW)));
+      await scene.expectCalm('getMany', () => expectAll((node) => kv(node).getMany(NAMES, SLOW)));
+      await scene.expectCalm('list', () => expectAll((node) => Array.fromAsync(kv(node).list(prefix, SLOW))));
       await scene.expectCalm('clear', async () =>
-        assert.is(await scene.at((node) => node.store.clear({ prefix }, SLOW)), RECORDS),
+        assert.is(await scene.at((node) => kv(node).clear(prefix, SLOW)), RECORDS),
       );
     },
   );

@@ -76,6 +76,23 @@ test('a repeated request is no late copy of itself', () => {
   assert.is(shard.protocol.decodeReply(reply.subarray(REQUEST_REPLY_HEADER_BYTES)), VALUES);
 });
 
+test('a snapshot pauses for the disk, and has the same chunks although the state changes meanwhile', () => {
+  const { shard, pager, fill } = open(3);
+  fill();
+  const expected = Array.from(Iterator.from(shard.applier.image()), (chunk) => chunk.slice());
+  const [image, chunks] = [shard.applier.image(), [] as Uint8Array[]];
+  let pauses = 0;
+  for (;;) {
+    const next = shard.applier.paged?.nextChunk(image);
+    if (next?.done === true) break;
+    if (next !== undefined) chunks.push(next.value.slice());
+    else if (++pauses === 3) shard.propose(KEY, 0);
+    pager.drain();
+  }
+  assert.ok(pauses > 3);
+  assert.equal(chunks, expected);
+});
+
 test('a failed read ends the slot, although the handler catches it', () => {
   const { shard, pager, fill } = open(Infinity);
   fill();
