@@ -120,7 +120,7 @@ scripted('nor do timers and messages', wide(1), async (scene) => {
     await scene.call('propose', { timer: true });
     await scene.operator.around.world.sleep(2500);
   });
-  await scene.expectCalm('a message', () => scene.call('propose', { send: KEY }, '{a}sender'));
+  await scene.expectCalm('a message', () => scene.call('propose', { send: 'wide' }, '{a}sender'));
   await scene.expectSum(2);
 });
 
