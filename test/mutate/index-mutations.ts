@@ -86,7 +86,13 @@ export const INDEX_MUTATIONS: readonly Mutation[] = [
   m('machine/kv-port', 'expiry < 0 ? 0', 'expiry < 0 ? -expiry', 'index: a date passes for a log time', UNIT),
   m('machine/indexes/place-entry', 'bulk?.mark(record);', '', 'index build: a write leaves an outdated entry', BUILDS),
   m(SHARD, "this.clear('building');", '', 'index build: a repeated scan adds entries twice', BUILDS),
-  m(SHARD, 'this.entries.bytes > 0', 'this.entries.count > 0', 'index build: a dropped one keeps memory', UNIT),
+  m(
+    SHARD,
+    'close();\n        this.entries = new EntryTree();',
+    'close();',
+    'index build: a dropped one keeps memory',
+    UNIT,
+  ),
   m(SHARD, "if (this.state === 'building')", '', 'index build: it completes a dropped index', UNIT),
   m(SHARD, ', this.#onBadPart)', ')', 'index: one bad part hides the others', UNIT),
   m(

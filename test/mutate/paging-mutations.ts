@@ -31,10 +31,10 @@ export const PAGING_MUTATIONS: readonly Mutation[] = [
   m(LEAVES, '!this.#isViewing || this.#attempts', 'this.#attempts', 'paging: a command changes a viewed block', PAGER),
   m(LEAVES, 'this.window?.suspend()', 'false', 'paging: another thread misses a load', PAGER),
   m(SWEEP, 'store.beginPaging();', 'store.arena.fixFirstPage();', 'paging: a lookup misses cold records', PAGER),
-  m(INDEX, 'page[at + i] < 0', 'false', 'paging: another thread takes a mark for an address', PAGER),
+  m(INDEX, 'hasMarks: this.hasMarks', 'hasMarks: false', 'paging: another thread takes a cold key for absent', PAGER),
   m(FILE, ' | 0) !== checksum', ' | 0) === null', 'paging: a damaged run is used', PAGER),
   m(EVICTION, 'unit === NO_ROOM', 'false', 'paging: a failed write loses its records', PAGER),
-  m('replica/apply/paged-calls', 'this.pager.check();', '', 'paging: a handler hides a failed read', CALLS),
+  m('machine/paging/pager', 'throw this.file.failure;', ';', 'paging: a handler hides a failed read', PAGER),
   m(ATTEMPTS, 'waitedMs <= this.waitMs', 'true', 'paging: a command is never interrupted', CALLS),
   m(
     'machine/store-backed/store-machine',

@@ -79,6 +79,8 @@ test('W40: a lookup loads one record with one read, and a new or absent key need
   cold.put(keyOf(201), 'changed');
   cold.pager.drain();
   assert.equal([cold.coldCount, cold.get('k00200x'), cold.get(keyOf(201))], [1001, 'new', 'changed']);
+  cold.put(keyOf(201), keyOf(201));
+  cold.expectAll(1000);
 });
 
 test('two keys with the same mark keep their own values', () => {
@@ -174,6 +176,9 @@ test('a failed write loses nothing, and is tried again', () => {
 });
 
 test('records that were only read leave without a write, also on a full disk', () => {
+  const roomy = new ColdKv(300);
+  roomy.expectAll(300);
+  assert.equal([roomy.accesses(() => roomy.pager.drain())[1], roomy.coldCount], [0, 300]);
   const diskBytes = 20 * 4096;
   const cold = new ColdKv(5000, { diskBytes });
   const { coldCount } = cold;
