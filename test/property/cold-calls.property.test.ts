@@ -17,7 +17,7 @@ const test = suite('property: calls on cold records');
 const imageOf = ({ applier }: AppliedMachine): Buffer =>
   Buffer.concat(Array.from({ [Symbol.iterator]: () => applier.image() }, (chunk) => chunk.slice()));
 
-test('commands, ids, timers and messages give the same replies, digests and snapshots', () => {
+test('commands, ids, timers and messages give the same replies, digests and snapshots', async () => {
   let pauses = 0;
   const property = fc.property(stories, fc.constantFrom(64, 4096), (story, runBytes) => {
     const machine = defineMachine(definitionOf(codecsOf()[story.codec]) as never) as never;
@@ -45,11 +45,11 @@ test('commands, ids, timers and messages give the same replies, digests and snap
     }
     assert.ok(imageOf(replicas[1]).equals(imageOf(replicas[0])), 'the snapshots differ');
   });
-  fc.assert(property, { numRuns: effort(25, 400), endOnFailure: true });
+  await fc.assert(property, { numRuns: effort(25, 400), endOnFailure: true });
   assert.ok(pauses > 0);
 });
 
-test('an index on disk lists and counts as one in memory does, also after a new build', () => {
+test('an index on disk lists and counts as one in memory does, also after a new build', async () => {
   const write = fc.record({
     name: fc.nat(150).map((n) => `v${n}`),
     value: fc.option(fc.oneof(fc.nat(9), fc.string({ maxLength: 9 }), fc.constant('x'.repeat(2000))), {
@@ -84,7 +84,7 @@ test('an index on disk lists and counts as one in memory does, also after a new 
       deepStrictEqual(actual, expected);
     }
   });
-  fc.assert(property, { numRuns: effort(20, 400), endOnFailure: true });
+  await fc.assert(property, { numRuns: effort(20, 400), endOnFailure: true });
 });
 
 test.run();

@@ -11,7 +11,7 @@ const withAddon = linuxPart(loadNative('auto').binding) === undefined ? test.ski
 const MIB = 1 << 20;
 const VALUES = 5000;
 const BATCH = 100;
-const valueOf = (n: number): string => `${n}`.padEnd(16_000, '.');
+const textOf = (n: number): string => `${n}`.padEnd(16_000, '.');
 const keyOf = (n: number): string => `${n}`.padStart(5, '0');
 
 withAddon('it is written, listed and loaded again, and a start without the setting is refused', async () => {
@@ -22,11 +22,11 @@ withAddon('it is written, listed and loaded again, and a start without the setti
     await using cluster = await openCluster({ ...options, coldBytesMax: 400 * MIB });
     const store = kv(cluster);
     for (let n = 0; isFirst && n < VALUES; n += BATCH)
-      await store.putMany(Array.from({ length: BATCH }, (_, i): [string, string] => [keyOf(n + i), valueOf(n + i)]));
+      await store.putMany(Array.from({ length: BATCH }, (_, i): [string, string] => [keyOf(n + i), textOf(n + i)]));
     if (isFirst) for (const shard of [0, 1]) cluster.snapshot(shard);
     let count = 0;
-    for await (const { value } of store.list('')) assert.ok(value === valueOf(count++));
-    assert.equal([count, (await store.get(keyOf(7)))?.value === valueOf(7)], [VALUES, true]);
+    for await (const { value } of store.list('')) assert.ok(value === textOf(count++));
+    assert.equal([count, (await store.get(keyOf(7)))?.value === textOf(7)], [VALUES, true]);
     while (cluster.status().shards.some(({ replicas }) => replicas[0].snapshot.bytes === 0)) await store.get(keyOf(0));
     const { coldBytes, coldReads, usedBytes, limitBytes } = cluster.status().memory;
     assert.ok(
