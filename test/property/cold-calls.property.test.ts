@@ -9,7 +9,7 @@ import { encodeTrim, readOutcome } from '../../src/wire/kv/message-commands.ts';
 import { AppliedMachine } from '../support/applied-machine.ts';
 import { effort } from '../support/effort.ts';
 import { IndexedReplica } from '../support/indexed-replica.ts';
-import { slowDisk } from '../support/memory-scratch.ts';
+import { slowDisk } from '../support/test-pager.ts';
 import { codecsOf, definitionOf, payloadsOf, stories } from '../support/random-machines.ts';
 
 const test = suite('property: calls on cold records');

@@ -9,7 +9,7 @@ import { SessionTable } from '../../src/replica/apply/session-table.ts';
 import { effort } from '../support/effort.ts';
 import { beforeCalls, KV_CALLS } from '../support/evicting.ts';
 import { earlyScripts, latestScripts, play, STREAMS, type Step } from '../support/kv-histories.ts';
-import { TestPager } from '../support/memory-scratch.ts';
+import { TestPager } from '../support/test-pager.ts';
 
 const test = suite('property: cold records');
 const PLAIN = { Applier, SessionTable, createMachine: () => new KvMachine() };

@@ -3,7 +3,7 @@ import type { Command, Reply } from '../../src/api/state-machine.ts';
 import type { Prng } from '../../src/base/prng.ts';
 import { KvMachine } from '../../src/machine/kv/machine.ts';
 import type { SimulatedPaging } from '../../src/replica/worker/paging.ts';
-import { MemoryScratch } from '../support/memory-scratch.ts';
+import { TestScratchFile } from '../support/test-pager.ts';
 import type { FaultCounts } from './fault-counts.ts';
 import type { FaultMix } from './faults.ts';
 import type { MemberClock } from './member-clock.ts';
@@ -19,7 +19,7 @@ export function drawPaging(
   counts: FaultCounts,
 ): SimulatedPaging | undefined {
   if (!prng.chance(faults().cold)) return undefined;
-  const scratch = new MemoryScratch();
+  const scratch = new TestScratchFile();
   const latencyMs = prng.pick([0.1, 1, 4]);
   scratch.sizeMax = prng.pick([Infinity, Infinity, 20_000]);
   scratch.nowMs = () => clock.now + clock.workMs;

@@ -6,7 +6,7 @@ import { KvSidecar } from '../../src/machine/hosting/sidecar.ts';
 import { KvMachine } from '../../src/machine/kv/machine.ts';
 import { AppliedMachine } from './applied-machine.ts';
 import { beforeCalls, evictAll, KV_CALLS, treatRunsAsCalls } from './evicting.ts';
-import { slowDisk } from './memory-scratch.ts';
+import { slowDisk } from './test-pager.ts';
 
 AppliedMachine.defaults = slowDisk;
 beforeCalls(KvMachine.prototype, KV_CALLS, evictAll);

@@ -1,7 +1,7 @@
 /** Makes machines evict records before each outermost call, which is where a worker may do so. */
 import type { KvSidecar } from '../../src/machine/hosting/sidecar.ts';
 import type { KvMachine } from '../../src/machine/kv/machine.ts';
-import { TestPager } from './memory-scratch.ts';
+import { TestPager } from './test-pager.ts';
 
 /** The calls that are running. While one is, it may hold addresses. */
 let depth = 0;

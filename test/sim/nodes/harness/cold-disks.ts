@@ -3,7 +3,7 @@ import type { Prng } from '../../../../src/base/prng.ts';
 import { WorkerDataFactory } from '../../../../src/coordinator/workers/worker-data.ts';
 import { DiskScratchFile } from '../../../../src/platform/scratch-file.ts';
 import { WorkerPaging } from '../../../../src/replica/worker/paging.ts';
-import { MemoryScratch } from '../../../support/memory-scratch.ts';
+import { TestScratchFile } from '../../../support/test-pager.ts';
 import type { ColdDisk, World } from '../system/world.ts';
 import type { Operator } from './operator.ts';
 
@@ -14,9 +14,9 @@ const UNPAGEABLE = /kind=(plain|raw)/;
 /** Returns the methods to replace, by their owner. The setting itself would need the addon. */
 export function coldDiskHooks(world: () => World): [target: object, methods: Record<string, unknown>][] {
   const disk = (): ColdDisk | undefined => world().coldDiskOf?.(world().current.process.host);
-  const files = new WeakMap<DiskScratchFile, MemoryScratch>();
-  const access = (owner: DiskScratchFile): MemoryScratch => {
-    const file = files.getOrInsertComputed(owner, () => new MemoryScratch());
+  const files = new WeakMap<DiskScratchFile, TestScratchFile>();
+  const access = (owner: DiskScratchFile): TestScratchFile => {
+    const file = files.getOrInsertComputed(owner, () => new TestScratchFile());
     world().spend(disk()?.onAccess(file) ?? 0);
     return file;
   };
@@ -49,7 +49,7 @@ export function drawColdDisks(operator: Operator, prng: Prng): void {
     if (own.chance(0.2)) return undefined;
     const [latencyMs, sizeMax, failing] = [own.pick([0.1, 1, 3]), own.pick([Infinity, 1 << 16]), own.pick([0, 0.05])];
     const limits = { memoryBytes: own.pick([0, 0, 30_000]), diskBytes: Infinity, runBytes: own.pick([32, 1024]) };
-    const onAccess = (file: MemoryScratch): number => {
+    const onAccess = (file: TestScratchFile): number => {
       operator.tally('accesses of scratch files');
       Object.assign(file, { sizeMax, fault: own.chance(failing) ? 'write' : undefined });
       return latencyMs * own.float();

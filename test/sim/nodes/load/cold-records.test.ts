@@ -9,7 +9,7 @@ import { kv } from '../../../../src/index.ts';
 import { WAIT_MS } from '../../../../src/machine/paging/pager.ts';
 import { dropPartition } from '../../../../src/machine-calls/drop-partition.ts';
 import { effort } from '../../../support/effort.ts';
-import type { MemoryScratch } from '../../../support/memory-scratch.ts';
+import type { TestScratchFile } from '../../../support/test-pager.ts';
 import { expectToPass } from '../harness/expect.ts';
 import type { Host } from '../harness/host.ts';
 import type { Operator } from '../harness/operator.ts';
@@ -30,7 +30,7 @@ const SLOW = { timeout: 60_000 };
 class Scene {
   readonly operator: Operator;
   hosts: Host[] = [];
-  fault: (file: MemoryScratch, host: number) => void = () => {};
+  fault: (file: TestScratchFile, host: number) => void = () => {};
   /** The longest time for which one event has kept a worker waiting for the disk. */
   longestMs = 0;
   accesses = 0;

@@ -9,7 +9,7 @@
 import { Prng } from '../../../../src/base/prng.ts';
 import type { PagingLimits } from '../../../../src/machine/paging/pager.ts';
 import type { GroupRunner } from '../../../../src/replica/worker/group-runner.ts';
-import type { MemoryScratch } from '../../../support/memory-scratch.ts';
+import type { TestScratchFile } from '../../../support/test-pager.ts';
 import type { Disk } from './disk.ts';
 import { showToolSources } from './tool-sources.ts';
 
@@ -90,7 +90,7 @@ export class Process {
 export interface ColdDisk {
   limits: PagingLimits;
   /** Returns the time of the next access, and may set its fault. */
-  onAccess(file: MemoryScratch): number;
+  onAccess(file: TestScratchFile): number;
 }
 
 export class World {

@@ -11,7 +11,7 @@ import { encodeRequest, REQUEST_REPLY_HEADER_BYTES } from '../../../../src/wire/
 import { RequestNumbers } from '../../../../src/wire/kv/request-numbers.ts';
 import { KV_OK } from '../../../../src/wire/kv/single-key.ts';
 import { AppliedMachine } from '../../../support/applied-machine.ts';
-import { slowDisk } from '../../../support/memory-scratch.ts';
+import { slowDisk } from '../../../support/test-pager.ts';
 
 const test = suite('machine/paging/attempts');
 const KEY = '{a}k';

@@ -3,7 +3,7 @@ import { Pager, type PagingLimits } from '../../src/machine/paging/pager.ts';
 import type { ScratchFile } from '../../src/platform/scratch-file.ts';
 import { TimeSlice } from '../../src/replica/apply/time-slice.ts';
 
-export class MemoryScratch implements ScratchFile {
+export class TestScratchFile implements ScratchFile {
   /** The virtual time, which only accesses advance. */
   readonly ms = new Float64Array(1);
   /** Returns the time that the next access takes. */
@@ -53,9 +53,9 @@ export const NO_MEMORY: PagingLimits = {
 };
 
 export class TestPager extends Pager {
-  readonly scratch: MemoryScratch;
+  readonly scratch: TestScratchFile;
 
-  constructor(limits: Partial<PagingLimits> = {}, scratch = new MemoryScratch()) {
+  constructor(limits: Partial<PagingLimits> = {}, scratch = new TestScratchFile()) {
     super(scratch, { ...NO_MEMORY, ...limits });
     this.scratch = scratch;
   }
