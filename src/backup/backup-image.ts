@@ -82,14 +82,13 @@ export function wholeImageOf(stored: OpenImage, name: SnapshotName, crc: Crc): B
 }
 
 async function measure(chunks: Iterable<Uint8Array>): Promise<number> {
-  const lengths: { length: number }[] = [];
-  let bytes = 0;
-  for (const { length } of chunks) {
-    lengths.push({ length });
-    bytes += length;
-    if (bytes < PART_BYTES) continue;
-    bytes = 0;
+  const empty = snapshotBytes([]);
+  let [bytes, turnedAt] = [empty, 0];
+  for (const chunk of chunks) {
+    bytes += snapshotBytes([chunk]) - empty;
+    if (bytes - turnedAt < PART_BYTES) continue;
+    turnedAt = bytes;
     await turn();
   }
-  return snapshotBytes(lengths);
+  return bytes;
 }

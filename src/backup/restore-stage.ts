@@ -10,6 +10,7 @@ import { loadNative } from '../platform/addon/binding.ts';
 import { checkDiskSpace } from '../resharding/build/disk-space.ts';
 import { hostImageOwner, type ImageOwner } from '../resharding/build/keyed-machine.ts';
 import { Repartition } from '../resharding/build/repartition.ts';
+import { ScratchFolder } from '../resharding/build/scratch-folder.ts';
 import { StepRunner } from '../resharding/build/steps.ts';
 import { type Crc, readSnapshot, snapshotChecksum } from '../storage/snapshot/format.ts';
 import type { BackupPart } from './format.ts';
@@ -57,8 +58,9 @@ export async function stageBackup(
     machine = '';
   };
   const crc = snapshotChecksum(loadNative('auto').binding);
+  using scratch = new ScratchFolder(stage);
   const repartition =
-    owner && new Repartition({ from, to: shards, routesByTag }, await hostImageOwner(owner, timeZone));
+    owner && new Repartition({ from, to: shards, routesByTag }, await hostImageOwner(owner, timeZone), scratch);
   const progress = { done: 0, shards: from + (owner === undefined ? 0 : shards), bytes: 0 };
   const runner = new StepRunner(() => onProgress({ ...progress }));
   const write = (group: number, watermark: Slot, chunks: Iterable<Uint8Array>): Generator<void> =>
@@ -75,9 +77,10 @@ export async function stageBackup(
     }
     if (repartition !== undefined) {
       repartition.check({ replicas: 1 });
-      checkDiskSpace(dirname(stage), repartition.imageBytes, shards);
+      checkDiskSpace(dirname(stage), repartition.diskBytes, shards);
       for (let shard = 0; shard < shards; shard++, progress.done++)
         await runner.run(write(shard, latestSlot, await runner.run(repartition.image(shard))));
+      scratch.delete();
     }
   } catch (error) {
     throw reader.explain(error);

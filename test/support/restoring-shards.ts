@@ -1,4 +1,5 @@
 /** The shards of a partitioned machine in this thread. A test restores a partition, and carries the messages by hand. */
+
 import { shardOf } from '../../src/api/routing.ts';
 import { PartitionJobs } from '../../src/backup/partition-jobs.ts';
 import type { BackupRecord, BackupShard } from '../../src/backup/records.ts';
@@ -19,6 +20,7 @@ import {
   WITH_JOBS,
 } from '../../src/wire/kv/restore-format.ts';
 import { START_MS } from './applied-machine.ts';
+import { MemoryScratch } from './memory-scratch.ts';
 import { MessageShard } from './message-shards.ts';
 import { copyChunks, finish } from './shard-set.ts';
 
@@ -85,7 +87,11 @@ export class RestoringShards {
   }
 
   reshard(to: number): void {
-    const repartition = new Repartition({ from: this.shards.length, to, routesByTag: true }, { kind: 'store' });
+    const repartition = new Repartition(
+      { from: this.shards.length, to, routesByTag: true },
+      { kind: 'store' },
+      new MemoryScratch(),
+    );
     for (const { shard, applier } of this.shards)
       finish(repartition.read(shard, copyChunks(Iterator.from(applier.image())).values()));
     repartition.check({ replicas: 1 });

@@ -1,4 +1,5 @@
 /** The kv machines of all shards in this thread, each with its own log time, for tests of resharding. */
+
 import { type Routing, shardOf } from '../../src/api/routing.ts';
 import { emptyCommand, emptyReply, makeReplyMemory } from '../../src/machine/command-batch.ts';
 import { KvMachine } from '../../src/machine/kv/machine.ts';
@@ -7,6 +8,7 @@ import { SessionTable } from '../../src/replica/apply/session-table.ts';
 import { type MemoryLimits, Repartition } from '../../src/resharding/build/repartition.ts';
 import { type AtomicAnswer, readAtomic } from '../../src/wire/kv/decode.ts';
 import { encodeAtomic, encodeUpgrade, type Item } from '../../src/wire/kv/encode.ts';
+import { MemoryScratch } from './memory-scratch.ts';
 
 const MEMORY = makeReplyMemory();
 
@@ -86,7 +88,7 @@ export class ShardSet {
   /** Returns the shards that a cluster would load after resharding. */
   reshard(to: number, limits: MemoryLimits = { replicas: 1 }): ShardSet {
     const { shards: from, byTag } = this.routing;
-    const repartition = new Repartition({ from, to, routesByTag: byTag }, { kind: 'kv' });
+    const repartition = new Repartition({ from, to, routesByTag: byTag }, { kind: 'kv' }, new MemoryScratch());
     for (const [index, { logTimeMs, machine }] of this.shards.entries())
       finish(repartition.read(index, lent(imageOf(logTimeMs, machine.snapshot(), this.identity))));
     repartition.check(limits);

@@ -1,21 +1,43 @@
-/** The records of a new shard as they are written: their buffer, their checksum, and their places in the image. */
+/** The records of a new shard as they are written: their buffer and their checksum. */
 
-import { doubled } from '../../base/bits.ts';
 import { IMAGE_CHUNK_BYTES } from '../../wire/kv/layout.ts';
-import { RECORD_EXPIRY, RECORD_KEY, RecordList, recordWords, type SourceRecord } from './record-merge.ts';
+import { RECORD_EXPIRY, RECORD_KEY, recordWords } from './record-merge.ts';
+
+/** From this many words on, a call of `set` is faster than a loop. */
+const BULK_WORDS = 48;
 
 /** Collects whole records in a buffer that is reused after each `take`. */
 export class OutputChunk {
-  words = new Int32Array(IMAGE_CHUNK_BYTES / 2);
+  words: Int32Array;
   size = 0;
+
+  constructor(capacity = IMAGE_CHUNK_BYTES / 2) {
+    this.words = new Int32Array(capacity);
+  }
+
+  /** Sets the size, and keeps the contents. */
+  resize(size: number): void {
+    if (size > this.words.length) {
+      const larger = new Int32Array(Math.max(size, 2 * this.words.length));
+      larger.set(this.words);
+      this.words = larger;
+    }
+    this.size = size;
+  }
+
+  /** Empties the chunk, and gives up its buffer if a large record has made that much longer than its usual contents. */
+  shrink(usualBytes: number): void {
+    this.size = 0;
+    if (this.words.byteLength > 4 * usualBytes) this.words = new Int32Array(0);
+  }
 
   /** Appends `count` words, and returns the offset of the copy. */
   append(words: Int32Array, at: number, count = recordWords(words, at)): number {
     const to = this.size;
-    while (to + count > this.words.length) this.words = doubled(this.words);
+    this.resize(to + count);
     const own = this.words;
-    for (let i = 0; i < count; i++) own[to + i] = words[at + i];
-    this.size = to + count;
+    if (count >= BULK_WORDS) own.set(words.subarray(at, at + count), to);
+    else for (let i = 0; i < count; i++) own[to + i] = words[at + i];
     return to;
   }
 
@@ -42,47 +64,4 @@ export function hashRecord(words: Int32Array, at: number, withValue: boolean): n
     hash ^= hash >>> 15;
   }
   return hash;
-}
-
-/** The place of a record among the chunks of keys, in words. */
-export interface Place {
-  chunk: number;
-  at: number;
-  size: number;
-  hash: number;
-}
-
-const PLACE_WORDS = 4;
-
-/**
- * Remembers, in key order, the old records from which a new shard was built. If several have the same key, the first
- * has the place of the record that was written.
- */
-export class BuiltIndex {
-  readonly records = new RecordList();
-  /** The last place is the empty one after all records. */
-  readonly #places: Int32Array;
-
-  constructor(count: number) {
-    this.records.references = new Int32Array(2 * count);
-    this.#places = new Int32Array(PLACE_WORDS * (count + 1));
-  }
-
-  add({ chunk, at }: SourceRecord): void {
-    this.records.add(0, chunk, at);
-  }
-
-  setPlace(index: number, chunk: number, at: number, size: number, hash: number): void {
-    const places = this.#places;
-    places[PLACE_WORDS * index] = chunk;
-    places[PLACE_WORDS * index + 1] = at;
-    places[PLACE_WORDS * index + 2] = size;
-    places[PLACE_WORDS * index + 3] = hash;
-  }
-
-  placeOf(index: number): Place {
-    const places = this.#places;
-    const from = PLACE_WORDS * index;
-    return { chunk: places[from], at: places[from + 1], size: places[from + 2], hash: places[from + 3] };
-  }
 }

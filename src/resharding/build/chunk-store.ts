@@ -1,6 +1,6 @@
 /**
- * Keeps the chunks of old snapshots in a few large buffers during resharding. `malloc` would keep small buffers after
- * they are freed, so the process would still hold this copy of the state while the workers load theirs.
+ * Keeps the records that resharding holds in memory in a few large buffers. `malloc` would keep small buffers after
+ * they are freed, so the process would still hold these copies while the workers load theirs.
  */
 import { addressSpaceLimit, checkRoomForBuffers } from '../../platform/address-space.ts';
 

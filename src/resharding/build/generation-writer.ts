@@ -20,13 +20,15 @@ import type { ShardChanges, TrackedShard } from '../../replica/apply/shard-chang
 import type { StoredCluster } from '../../storage/datadir/cluster-directory.ts';
 import { makeDirectory, unwritable } from '../../storage/datadir/files.ts';
 import { stageOf } from '../../storage/datadir/generation-switch.ts';
+import { retireFolder } from '../../storage/datadir/retired-files.ts';
 import { type Crc, snapshotChecksum } from '../../storage/snapshot/format.ts';
 import { checkDiskSpace } from './disk-space.ts';
 import { DraftSnapshot } from './draft-snapshot.ts';
 import { hostImageOwner, type ImageOwner } from './keyed-machine.ts';
 import type { Purpose } from './kv-repartition.ts';
-import { OldSnapshot, type SnapshotAddress } from './old-snapshot.ts';
+import { bytesOfSnapshots, OldSnapshot, type SnapshotAddress, storedStateBytes } from './old-snapshot.ts';
 import { Repartition } from './repartition.ts';
+import { ScratchFolder } from './scratch-folder.ts';
 import { StepRunner } from './steps.ts';
 import type { Clocks } from './time-shift.ts';
 
@@ -89,7 +91,8 @@ export async function writeGeneration(
     const owner =
       task.purpose === 'check' ? task.owner : task.owner && (await hostImageOwner(task.owner, task.timeZone));
     const runner = new StepRunner(() => onProgress(latest));
-    const writer = new GenerationWriter({ ...task, owner }, report);
+    using scratch = new ScratchFolder(stageOf(task.dataDir, task.next.clusterId));
+    const writer = new GenerationWriter({ ...task, owner }, scratch, report);
     await runner.run(writer.read());
     if (task.purpose === 'check') return 0;
     if (task.purpose === undefined || sequel === undefined) return await runner.run(writer.write());
@@ -130,35 +133,41 @@ class GenerationWriter {
   readonly #report: (progress: BuildProgress) => void;
   readonly #crc: Crc;
   readonly #stage: string;
+  readonly #scratch: ScratchFolder;
   readonly #repartition: Repartition | undefined;
   readonly #snapshots: OldSnapshot[];
   readonly #drafts: { file: DraftSnapshot; store: KvHashTable | undefined }[] = [];
 
-  constructor(task: GenerationTask, report: (progress: BuildProgress) => void) {
+  constructor(task: GenerationTask, scratch: ScratchFolder, report: (progress: BuildProgress) => void) {
     const { old, next, owner } = task;
     this.#task = task;
     this.#report = report;
+    this.#scratch = scratch;
     this.#crc = snapshotChecksum(loadNative(task.native).binding);
     this.#stage = stageOf(task.dataDir, next.clusterId);
     this.#snapshots = task.snapshots.map((address) => new OldSnapshot(...address));
     const plan = { from: old.shards, to: next.shards, routesByTag: old.routesByTag };
-    this.#repartition = owner && new Repartition(plan, owner, task.isCompared ? this.#crc : undefined, task.purpose);
+    this.#repartition =
+      owner && new Repartition(plan, owner, scratch, task.isCompared ? this.#crc : undefined, task.purpose);
   }
 
   /** Reads the old shards, and throws if the new ones cannot be built or will not fit. */
   *read(): Generator<void> {
-    const { dataDir, old, next, storeBytesMax, clocks } = this.#task;
+    const { dataDir, old, next, storeBytesMax, clocks, purpose } = this.#task;
     const repartition = this.#repartition;
+    // Reading fills the scratch files before the exact need is known. A base's snapshots may have been replaced.
+    if (purpose === 'base') checkDiskSpace(dataDir, storedStateBytes(dataDir, old.shards), 0);
+    else if (purpose === undefined) checkDiskSpace(dataDir, bytesOfSnapshots(this.#snapshots), 0);
     for (let shard = 0; shard < old.shards; shard++) {
       this.#report({ step: 'read', done: shard });
       if (repartition !== undefined) yield* this.#readShard(repartition, shard);
     }
     repartition?.check({ replicas: old.replicas, storeBytesMax }, clocks);
-    const imageBytes = repartition?.imageBytes ?? this.#snapshots.reduce((sum, snapshot) => sum + snapshot.bytes, 0);
+    const diskBytes = repartition?.diskBytes ?? bytesOfSnapshots(this.#snapshots);
     // Only the additional WALs need free disk space, one segment each, without which the resharded cluster cannot start.
     // The other new WALs reuse the space that is freed when the old WALs are deleted.
     const logBytes = Math.max(0, next.logs - old.logs) * old.replicas * LOG_SEGMENT_BYTES;
-    checkDiskSpace(dataDir, imageBytes + logBytes, next.shards * old.replicas);
+    checkDiskSpace(dataDir, diskBytes + logBytes, next.shards * old.replicas);
   }
 
   *#readShard(repartition: Repartition, shard: number): Generator<void> {
@@ -190,6 +199,7 @@ class GenerationWriter {
         yield* snapshots[group].use(crc, (chunks) => writeSnapshotFile(stage, header, crc, chunks));
       } else yield* writeSnapshotFile(stage, { clusterId, group, ...start }, crc, yield* repartition.image(group));
     }
+    this.#scratch.delete();
     syncDirectory(stage);
     return this.#checksum(start);
   }
@@ -244,6 +254,11 @@ class GenerationWriter {
       if (store === undefined || !applyChanges(store, changes)) continue;
       const loaded = { clusterId, group, watermark: start.watermark, parts: store.parts };
       this.#report({ step: 'write', done: group, loaded });
+    }
+    if (this.#scratch.isUsed) {
+      this.#scratch[Symbol.dispose]();
+      retireFolder(this.#task.dataDir, this.#scratch.path, this.#task.next.logs);
+      syncDirectory(this.#stage);
     }
     renameSync(this.#stage, stageOf(this.#task.dataDir, clusterId));
     syncDirectory(dirname(this.#stage));

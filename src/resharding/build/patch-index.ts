@@ -4,13 +4,13 @@
  */
 import { doubled } from '../../base/bits.ts';
 import { EditEncoder } from '../../storage/snapshot/edits.ts';
-import type { BuiltIndex } from './built-records.ts';
+import type { Place } from './place-index.ts';
 import { isLive, RecordList, recordWords, type SourceRecord } from './record-merge.ts';
 
 /** The latest result for a key. */
 export interface Patched {
-  /** The key's position in the index of the base, or the complement of the position at which it would be. */
-  base: number;
+  /** The key's place in the base. */
+  base: Omit<Place, 'hash'>;
   /** The number of the patch that holds the record or its tombstone, and the offset there in words. */
   patch: number;
   at: number;
@@ -18,7 +18,7 @@ export interface Patched {
   hash: number;
 }
 
-const WORDS = 4;
+const WORDS = 6;
 /** The `patch` of a record that has the same key as the one before. */
 const REPEATED = -1;
 
@@ -30,7 +30,7 @@ export class PatchIndex {
   add({ chunk, at }: SourceRecord): void {
     this.records.add(0, chunk, at);
     this.#makeRoom();
-    this.#results[WORDS * (this.records.count - 1) + 1] = REPEATED;
+    this.#results[WORDS * (this.records.count - 1)] = REPEATED;
   }
 
   /** Appends the records of an earlier index from `first` up to `end`, with their results. */
@@ -45,31 +45,39 @@ export class PatchIndex {
     while (WORDS * this.records.count > this.#results.length) this.#results = doubled(this.#results);
   }
 
+  /** Forgets the records from `index` on. */
+  truncate(index: number): void {
+    this.records.count = index;
+  }
+
   setResult(index: number, { base, patch, at, hash }: Patched): void {
     const results = this.#results;
-    results[WORDS * index] = base;
-    results[WORDS * index + 1] = patch;
-    results[WORDS * index + 2] = at;
-    results[WORDS * index + 3] = hash;
+    const to = WORDS * index;
+    results[to] = patch;
+    results[to + 1] = at;
+    results[to + 2] = hash;
+    results[to + 3] = base.chunk;
+    results[to + 4] = base.at;
+    results[to + 5] = base.size;
   }
 
   resultOf(index: number): Patched {
     const results = this.#results;
     const from = WORDS * index;
-    return { base: results[from], patch: results[from + 1], at: results[from + 2], hash: results[from + 3] };
+    const base = { chunk: results[from + 3], at: results[from + 4], size: results[from + 5] };
+    return { base, patch: results[from], at: results[from + 1], hash: results[from + 2] };
   }
 
   /** Yields the encoded edits of the base's keys, which begin in chunk `firstChunk`. */
-  *edits(built: BuiltIndex, patches: readonly Int32Array[], firstChunk: number): Generator<Uint8Array> {
+  *edits(patches: readonly Int32Array[], firstChunk: number): Generator<Uint8Array> {
     const encoder = new EditEncoder();
     for (let index = 0; index < this.records.count; index++) {
       const { base, patch, at } = this.resultOf(index);
       if (patch === REPEATED) continue;
       if (encoder.isFull) yield encoder.take();
       const words = patches[patch];
-      const place = built.placeOf(base < 0 ? ~base : base);
       const length = isLive(words, at) ? 4 * recordWords(words, at) : 0;
-      encoder.add(firstChunk + place.chunk, 4 * place.at, base < 0 ? 0 : 4 * place.size, length, words, at);
+      encoder.add(firstChunk + base.chunk, 4 * base.at, 4 * base.size, length, words, at);
     }
     if (this.records.count > 0) yield encoder.take();
   }

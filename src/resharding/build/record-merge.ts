@@ -1,6 +1,6 @@
 /**
- * Merges sorted lists of kv records by key. The lists hold only references, so the records are not copied out of the
- * snapshot chunks from which they were read. The layout of a record, in 32-bit words:
+ * Merges sorted runs of kv records by key. A run is either a list of references to records in memory, or a part of a
+ * scratch file (record-runs.ts). The layout of a record, in 32-bit words:
  *
  *   record   KEY_LENGTH | VALUE_LENGTH | expiry ×2 | revision ×2 | key | value
  */
@@ -75,9 +75,6 @@ export class RecordList {
    */
   references = new Int32Array(8);
   count = 0;
-  /** The total size of the records when serialized (`imageBytes`) and when loaded into a kv machine (`memoryBytes`). */
-  imageBytes = 0;
-  memoryBytes = 0;
   readonly runs: { source: number; first: number }[] = [];
   #source = -1;
 
@@ -112,6 +109,11 @@ export class RecordList {
     return compareKeys(own, ownAt + RECORD_KEY, own[ownAt], words, at + RECORD_KEY, words[at]);
   }
 
+  /** True if a list of one run has the key of a record. */
+  has(chunks: readonly Int32Array[], words: Int32Array, at: number): boolean {
+    return this.compare(chunks, this.seek(chunks, 0, words, at), words, at) === 0;
+  }
+
   /** In a list of one run, returns the first index from `low` on whose key is not below that of a record. */
   seek(chunks: readonly Int32Array[], low: number, words: Int32Array, at: number): number {
     let high = low;
@@ -128,19 +130,51 @@ export class RecordList {
   }
 }
 
+/** Stands for the chunk of a record that was read from a scratch file. */
+export const SPILLED = -1;
+
 /** A record, and the old shard that it comes from. */
 export interface SourceRecord {
   source: number;
-  /** The index of `words` among all chunks. */
+  /** The index of `words` among all chunks, or SPILLED. */
   chunk: number;
   words: Int32Array;
   at: number;
 }
 
-interface RunCursor extends SourceRecord {
-  references: Int32Array;
-  index: number;
-  end: number;
+/** The current record of a sorted run. */
+export interface RecordCursor extends SourceRecord {
+  /** Returns false at the end of the run. The words of the record before stay valid until the next call. */
+  advance(): boolean;
+}
+
+class ListCursor implements RecordCursor {
+  readonly source: number;
+  chunk = 0;
+  words: Int32Array = new Int32Array(0);
+  at = 0;
+  readonly #chunks: readonly Int32Array[];
+  readonly #references: Int32Array;
+  readonly #end: number;
+  #next: number;
+
+  constructor(chunks: readonly Int32Array[], { runs, references, count }: RecordList, run: number) {
+    this.source = runs[run].source;
+    this.#chunks = chunks;
+    this.#references = references;
+    this.#next = runs[run].first;
+    this.#end = runs[run + 1]?.first ?? count;
+    this.advance();
+  }
+
+  advance(): boolean {
+    if (this.#next === this.#end) return false;
+    this.chunk = this.#references[2 * this.#next];
+    this.words = this.#chunks[this.chunk];
+    this.at = this.#references[2 * this.#next + 1];
+    this.#next += 1;
+    return true;
+  }
 }
 
 export const compareRecords = (one: SourceRecord, other: SourceRecord): number =>
@@ -153,27 +187,13 @@ export const compareRecords = (one: SourceRecord, other: SourceRecord): number =
     other.words[other.at],
   );
 
-/** Visits the records of several lists in key order, using a binary heap with one cursor per sorted run of records. */
+/** Visits the records of several lists and spilled runs in key order, using a binary heap with one cursor per sorted run of records. */
 export class RecordMerge {
-  readonly #chunks: readonly Int32Array[];
-  readonly #heap: RunCursor[] = [];
+  readonly #heap: RecordCursor[];
 
-  constructor(chunks: readonly Int32Array[], lists: readonly RecordList[]) {
-    this.#chunks = chunks;
-    for (const { runs, references, count } of lists) {
-      for (const [i, { source, first }] of runs.entries()) {
-        const [chunk, at] = [references[2 * first], references[2 * first + 1]];
-        this.#heap.push({
-          source,
-          chunk,
-          words: chunks[chunk],
-          at,
-          references,
-          index: first,
-          end: runs[i + 1]?.first ?? count,
-        });
-      }
-    }
+  constructor(chunks: readonly Int32Array[], lists: readonly RecordList[], spilled: readonly RecordCursor[] = []) {
+    const listed = lists.flatMap((list) => list.runs.map((_, run) => new ListCursor(chunks, list, run)));
+    this.#heap = [...listed, ...spilled];
     // Sorting the cursors is enough to initialize the heap, because a sorted array is a valid min-heap.
     this.#heap.sort(compareRecords);
   }
@@ -186,12 +206,7 @@ export class RecordMerge {
   advance(): void {
     const heap = this.#heap;
     let cursor = heap[0];
-    cursor.index += 1;
-    if (cursor.index < cursor.end) {
-      cursor.chunk = cursor.references[2 * cursor.index];
-      cursor.words = this.#chunks[cursor.chunk];
-      cursor.at = cursor.references[2 * cursor.index + 1];
-    } else cursor = heap.pop() as RunCursor;
+    if (!cursor.advance()) cursor = heap.pop() as RecordCursor;
     let at = 0;
     for (let child = 1; child < heap.length; child = 2 * at + 1) {
       if (child + 1 < heap.length && compareRecords(heap[child + 1], heap[child]) < 0) child += 1;

@@ -1,6 +1,6 @@
 /**
- * Turns the serialized states (images) of N shards into those of M shards. It is deterministic and does no I/O, and
- * both `openCluster` and `restore` use it.
+ * Turns the serialized states (images) of N shards into those of M shards. It is deterministic, and does no I/O
+ * except through its `Scratch`. `openCluster`, `openNode` and `restore` use it.
  *
  *   image   head │ session table │ replies of sessions │ [sidecar marker] kv chunks │ the user machine's chunks
  *
@@ -27,6 +27,7 @@ import { encodeEdits } from '../../storage/snapshot/edits.ts';
 import type { Crc } from '../../storage/snapshot/format.ts';
 import { sidecarPrefix } from '../../wire/kv/layout.ts';
 import { cannotReshard } from '../refusals.ts';
+import type { Scratch } from './block-file.ts';
 import type { ImageOwner } from './keyed-machine.ts';
 import { type KvPatch, KvRepartition, type Purpose } from './kv-repartition.ts';
 import { type BuiltState, MachineRepartition } from './machine-repartition.ts';
@@ -72,12 +73,12 @@ export class Repartition {
   /** The chunks before the store in each new image. */
   readonly #fronts: Uint8Array[][] = [];
 
-  constructor(plan: ReshardPlan, owner: ImageOwner, crc?: Crc, purpose: Purpose = 'build') {
+  constructor(plan: ReshardPlan, owner: ImageOwner, scratch: Scratch, crc?: Crc, purpose: Purpose = 'build') {
     this.#crc = crc;
     this.#owner = owner;
     this.#purpose = purpose;
     this.#placement = new Placement(plan, owner.kind === 'store');
-    this.#kv = new KvRepartition(this.#placement, purpose, owner.kind === 'kv');
+    this.#kv = new KvRepartition(this.#placement, purpose, owner.kind === 'kv', scratch);
     this.#own = owner.keyed && new MachineRepartition(owner.keyed, this.#placement);
   }
 
@@ -104,9 +105,9 @@ export class Repartition {
     return this.#kv.storeBytes + (this.#own?.imageBytes ?? this.#skippedBytes);
   }
 
-  /** An estimate of the total size of the new shards' serialized state. */
-  get imageBytes(): number {
-    return this.#kv.imageBytes + (this.#own?.imageBytes ?? this.#skippedBytes);
+  /** An estimate of the free disk space that writing the new shards needs, once the old ones have been read. */
+  get diskBytes(): number {
+    return this.#kv.diskBytes + (this.#own?.imageBytes ?? this.#skippedBytes);
   }
 
   /**
@@ -246,7 +247,7 @@ export class Repartition {
   }
 
   /**
-   * Builds the serialized state of a new shard, yielding regularly, and returns its chunks. Each chunk is valid until
+   * Builds the serialized state of a new shard once, yielding regularly, and returns its chunks. Each chunk is valid until
    * the next is requested.
    */
   *image(shard: number): Generator<void, Iterable<Uint8Array>> {

@@ -347,7 +347,9 @@ export class RollingResharding {
     if (outcome === true) this.#verdict = undefined;
     this.#hasNewLink = true;
     host.resume(next);
-    if (outcome === true) this.#deletion = setTimeout(() => this.#deleteRetired(), RETIRED_MS).unref();
+    // A failed attempt may have retired its scratch files too.
+    clearTimeout(this.#deletion);
+    this.#deletion = setTimeout(() => this.#deleteRetired(), RETIRED_MS).unref();
     this.#endPreparation();
   }
 }

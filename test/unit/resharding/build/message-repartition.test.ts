@@ -34,6 +34,7 @@ import {
   RESERVED_MESSAGE,
   RESERVED_TRIMMED,
 } from '../../../../src/wire/kv/reserved-kinds.ts';
+import { MemoryScratch } from '../../../support/memory-scratch.ts';
 import { copyChunks, finish, imageOf, lent, ShardSet, TestShard } from '../../../support/shard-set.ts';
 
 const test = suite('resharding/build/message-repartition');
@@ -75,7 +76,11 @@ function entriesOf(image: Iterable<Uint8Array>) {
 
 /** Returns the entries for messages in each new shard. */
 function reshard(set: ShardSet, to: number) {
-  const repartition = new Repartition({ from: set.shards.length, to, routesByTag: true }, { kind: 'store' });
+  const repartition = new Repartition(
+    { from: set.shards.length, to, routesByTag: true },
+    { kind: 'store' },
+    new MemoryScratch(),
+  );
   for (const [shard, image] of imagesOf(set).entries()) finish(repartition.read(shard, lent(image)));
   repartition.check({ replicas: 1 });
   return Array.from({ length: to }, (_, shard) => {

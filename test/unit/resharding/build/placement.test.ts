@@ -1,4 +1,5 @@
 /** The record of an id follows its key from the rules of 0.7 on. Earlier ones are copied, and count toward the limit. */
+
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { routeHashOf, shardOf } from '../../../../src/api/routing.ts';
@@ -12,6 +13,7 @@ import { KV_ID_REUSED, sidecarPrefix } from '../../../../src/wire/kv/layout.ts';
 import { encodeRequest } from '../../../../src/wire/kv/request.ts';
 import { kv } from '../../../../src/wire/kv/single-key.ts';
 import { AppliedMachine } from '../../../support/applied-machine.ts';
+import { MemoryScratch } from '../../../support/memory-scratch.ts';
 import { copyChunks, finish } from '../../../support/shard-set.ts';
 
 const test = suite('resharding/build/placement');
@@ -53,7 +55,11 @@ for (const copies of [1, SHARDS]) {
     const replies = KEYS.map((key) => call(old, key));
     old.raiseRules(RULES_07);
     const check = (storeBytesMax: number): Repartition => {
-      const repartition = new Repartition({ from: 1, to: SHARDS, routesByTag: true }, { kind: 'store' });
+      const repartition = new Repartition(
+        { from: 1, to: SHARDS, routesByTag: true },
+        { kind: 'store' },
+        new MemoryScratch(),
+      );
       finish(repartition.read(0, old.applier.image()));
       repartition.check({ replicas: 1, storeBytesMax });
       return repartition;

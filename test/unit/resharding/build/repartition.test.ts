@@ -1,4 +1,5 @@
 /** The rules and refusals of resharding that the property test does not reach. */
+
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { keysOfShards, shardOf } from '../../../../src/api/routing.ts';
@@ -19,6 +20,7 @@ import { calendar, encodeInfo, encodeOnce, encodeUpgrade, item, leased } from '.
 import { ONCE_KEY, sidecarPrefix } from '../../../../src/wire/kv/layout.ts';
 import { leaseKey } from '../../../../src/wire/kv/reserved-keys.ts';
 import { KV_NOT_FOUND, kv } from '../../../../src/wire/kv/single-key.ts';
+import { MemoryScratch } from '../../../support/memory-scratch.ts';
 import { copyChunks, finish, imageOf, lent, ShardSet } from '../../../support/shard-set.ts';
 
 const test = suite('resharding/build/repartition');
@@ -129,6 +131,7 @@ function moveTimes(changes: Partial<Times>, { to = 3, states = STATES, identitie
   const repartition = new Repartition(
     { from: 2, to, routesByTag: true },
     { kind: 'user', identity: { kind: 'user', name: 'times', version }, keyed },
+    new MemoryScratch(),
   );
   for (const [shard, state] of states.entries())
     finish(repartition.read(shard, lent(imageOf(100 * shard, [bytes(JSON.stringify(state))], identities[shard]))));
@@ -177,12 +180,12 @@ test('another machine, another version, and shards in the middle of a switch are
 
 test('the state of a user machine whose module was not named is refused', () => {
   const unknown: ImageOwner = { kind: 'store' };
-  const repartition = new Repartition({ from: 1, to: 2, routesByTag: true }, unknown);
+  const repartition = new Repartition({ from: 1, to: 2, routesByTag: true }, unknown, new MemoryScratch());
   refuses(() => finish(repartition.read(0, imageOf(0, [bytes('{}')]).values())), /--machine/);
 });
 
 function checksumOf(owner: ImageOwner, chunks: Iterable<Uint8Array>, identity = '', crc: Crc = crc32c): number {
-  const repartition = new Repartition({ from: 1, to: 2, routesByTag: true }, owner, crc);
+  const repartition = new Repartition({ from: 1, to: 2, routesByTag: true }, owner, new MemoryScratch(), crc);
   finish(repartition.read(0, lent(imageOf(0, chunks, identity))));
   repartition.check({ replicas: 1 });
   for (const shard of [0, 1]) copyChunks(finish(repartition.image(shard)));
@@ -269,7 +272,12 @@ test('a machine whose restore is async is refused', () => {
 
 test("a user machine's data is blamed on a switch only if the backup itself names the kv machine", () => {
   const read = (owner: ImageOwner) => () =>
-    finish(new Repartition({ from: 1, to: 2, routesByTag: true }, owner).read(0, imageOf(0, [], head(0)).values()));
+    finish(
+      new Repartition({ from: 1, to: 2, routesByTag: true }, owner, new MemoryScratch()).read(
+        0,
+        imageOf(0, [], head(0)).values(),
+      ),
+    );
   refuses(read({ kind: 'kv' }), /belongs to the user machine 'times'.* is 'kv'/);
   refuses(read({ kind: 'kv', isNamedByBackup: true }), /was installed during this backup/);
 });
