@@ -42,6 +42,8 @@ export interface MemoryLimits {
   shardBytes?: number;
   /** The store's limit for all those replicas together. */
   storeBytesMax?: number;
+  /** The disk space for the cold records of all those replicas, which count toward neither limit. */
+  coldBytesMax?: number;
 }
 
 export class Repartition {
@@ -100,9 +102,13 @@ export class Repartition {
     return checksum;
   }
 
-  /** An estimate of what the new shards of one replica count toward the store's limit. */
+  /** An estimate of what the new shards of one replica count toward the store's limit, if no record is cold. */
   get storeBytes(): number {
-    return this.#kv.storeBytes + (this.#own?.imageBytes ?? this.#skippedBytes);
+    return this.#storeBytes(0);
+  }
+
+  #storeBytes(coldBytes: number): number {
+    return this.#kv.storeBytes(coldBytes) + (this.#own?.imageBytes ?? this.#skippedBytes);
   }
 
   /** An estimate of the free disk space that writing the new shards needs, once the old ones have been read. */
@@ -192,19 +198,25 @@ export class Repartition {
    * been read and before the first `image`.
    */
   check(
-    { replicas, freeBytes = freeMemory(), shardBytes, storeBytesMax = Number.POSITIVE_INFINITY }: MemoryLimits,
+    {
+      replicas,
+      freeBytes = freeMemory(),
+      shardBytes,
+      storeBytesMax = Number.POSITIVE_INFINITY,
+      coldBytesMax = 0,
+    }: MemoryLimits,
     clocks?: Clocks,
   ): void {
     const { from, to } = this.#placement.plan;
     this.#kv.settle(this.#logTimeMs, this.#rules, clocks);
     this.#placement.strays.check(from);
     this.#own?.check();
-    this.#kv.checkCapacity(shardBytes);
+    this.#kv.checkCapacity(coldBytesMax / replicas, shardBytes);
     const copied = replicas * this.#kv.copiedBytes;
     const copies = `each idempotency id whose key is unknown must be copied to ${to / this.#placement.classes} shards, which needs ${formatBytes(copied)} of memory`;
     const remedy = `Wait until the ids have expired, or choose a count that has a larger common divisor with ${from}.`;
     if (copied > freeBytes) throw cannotReshard(`${copies}, and ${formatBytes(freeBytes)} are free. ${remedy}`);
-    const needed = replicas * this.storeBytes;
+    const needed = replicas * this.#storeBytes(coldBytesMax / replicas);
     if (needed <= storeBytesMax) return;
     const excess = `the new shards would hold ${formatBytes(needed)}, and the store's limit would be ${formatBytes(storeBytesMax)}`;
     throw cannotReshard(
