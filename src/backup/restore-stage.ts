@@ -58,7 +58,7 @@ export async function stageBackup(
     machine = '';
   };
   const crc = snapshotChecksum(loadNative('auto').binding);
-  using scratch = new ScratchFolder(stage);
+  using scratch = new ScratchFolder(stage, Math.max(from, shards));
   const repartition =
     owner && new Repartition({ from, to: shards, routesByTag }, await hostImageOwner(owner, timeZone), scratch);
   const progress = { done: 0, shards: from + (owner === undefined ? 0 : shards), bytes: 0 };

@@ -91,7 +91,8 @@ export async function writeGeneration(
     const owner =
       task.purpose === 'check' ? task.owner : task.owner && (await hostImageOwner(task.owner, task.timeZone));
     const runner = new StepRunner(() => onProgress(latest));
-    using scratch = new ScratchFolder(stageOf(task.dataDir, task.next.clusterId));
+    const { dataDir, old, next } = task;
+    using scratch = new ScratchFolder(stageOf(dataDir, next.clusterId), Math.max(old.shards, next.shards));
     const writer = new GenerationWriter({ ...task, owner }, scratch, report);
     await runner.run(writer.read());
     if (task.purpose === 'check') return 0;
@@ -100,9 +101,9 @@ export async function writeGeneration(
     latest = { step: 'write', done: task.next.shards };
     for (;;) {
       onProgress({ ...latest, isWaiting: true });
-      const next = await sequel();
-      if (!Array.isArray(next)) return await runner.run(writer.complete(next));
-      await runner.run(writer.catchUp(next));
+      const input = await sequel();
+      if (!Array.isArray(input)) return await runner.run(writer.complete(input));
+      await runner.run(writer.catchUp(input));
     }
   } catch (error) {
     throw asTyped(task.dataDir, error);

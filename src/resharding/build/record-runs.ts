@@ -15,6 +15,7 @@ interface Target {
   file: BlockFile;
   /** The records that wait for their block to fill. */
   block: OutputChunk;
+  isOpen: boolean;
   /** Each run begins where the one before it ends. */
   runs: { source: number; end: number }[];
 }
@@ -22,6 +23,8 @@ interface Target {
 export class RecordRuns {
   readonly #targets: Target[];
   readonly #blockBytes: number;
+  /** The targets with records from the old shard that is being read. */
+  readonly #open: Target[] = [];
 
   constructor(scratch: Scratch, { from, to }: ReshardPlan) {
     // Writing holds a block for each new shard, and merging two for each old one.
@@ -29,6 +32,7 @@ export class RecordRuns {
     this.#targets = Array.from({ length: to }, (_, shard) => ({
       file: new BlockFile(scratch, `records-${shard}`, scratch.bufferBytes / to),
       block: new OutputChunk(0),
+      isOpen: false,
       runs: [],
     }));
   }
@@ -40,7 +44,10 @@ export class RecordRuns {
 
   /** Adds the next record of the old shard that is being read. */
   add(shard: number, words: Int32Array, at: number): void {
-    const { file, block } = this.#targets[shard];
+    const target = this.#targets[shard];
+    const { file, block } = target;
+    if (!target.isOpen) this.#open.push(target);
+    target.isOpen = true;
     block.append(words, at);
     if (4 * block.size < this.#blockBytes) return;
     file.append(block);
@@ -49,9 +56,11 @@ export class RecordRuns {
 
   /** Ends the runs of an old shard. */
   end(source: number): void {
-    for (const { file, block, runs } of this.#targets) {
+    for (const target of this.#open.splice(0)) {
+      const { file, block, runs } = target;
       if (block.size > 0) file.append(block);
-      if (file.end > (runs.at(-1)?.end ?? 0)) runs.push({ source, end: file.end });
+      runs.push({ source, end: file.end });
+      target.isOpen = false;
     }
   }
 

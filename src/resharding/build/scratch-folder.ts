@@ -9,16 +9,20 @@ import { makeDirectory, unwritable, writeWhole } from '../../storage/datadir/fil
 import type { Scratch } from './block-file.ts';
 
 const BUFFER_BYTES = 4 << 20;
+/** With less for each shard, the build would spend its time opening files. */
+const SHARD_BUFFER_BYTES = 4096;
 
 export class ScratchFolder implements Scratch, Disposable {
-  readonly bufferBytes = BUFFER_BYTES;
+  readonly bufferBytes: number;
   readonly path: string;
   /** True once the folder exists. A small build never creates it. */
   isUsed = false;
   /** Only one file is open at a time, because there may be more shards than file descriptors. */
   #open: { name: string; file: number } | undefined;
 
-  constructor(stage: string) {
+  /** `shards` is the larger of the two counts. */
+  constructor(stage: string, shards: number) {
+    this.bufferBytes = Math.max(BUFFER_BYTES, shards * SHARD_BUFFER_BYTES);
     this.path = join(stage, 'scratch');
   }
 

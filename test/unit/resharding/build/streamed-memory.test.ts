@@ -97,7 +97,7 @@ for (const purpose of ['build', 'base', 'check'] as const) {
   test(`a ${purpose} keeps less than four bytes for each small record`, () => {
     const shards = new GeneratedShards(50_000, 4);
     const meter = new MemoryMeter();
-    using scratch = Object.assign(new ScratchFolder(join(root, purpose)), { bufferBytes: 1 << 15 });
+    using scratch = Object.assign(new ScratchFolder(join(root, purpose), 3), { bufferBytes: 1 << 15 });
     const repartition = new Repartition({ from: 2, to: 3, routesByTag: true }, OWNER, scratch, crc, purpose);
     for (const shard of OLD_SHARDS) finish(repartition.read(shard, shards.image(shard)));
     meter.sample();
