@@ -57,7 +57,7 @@ export const COPY_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'resharding/build/kv-repartition',
-    '(existed ? hash : 0)',
+    '(existed ? place.hash : 0)',
     '0',
     'copies: the checksum depends on the base',
     CHANGES,
@@ -69,7 +69,13 @@ export const COPY_MUTATIONS: readonly Mutation[] = [
     "copies: a patch keeps the base's messages",
     CHANGES,
   ),
-  m('resharding/build/kv-repartition', 'last?.hash ??', '', 'copies: the checksum depends on the rounds', CHANGES),
+  m(
+    'resharding/build/kv-repartition',
+    'hash: last.hash',
+    'hash: find(words, at).hash',
+    'copies: the checksum depends on the rounds',
+    ['unit/resharding/build/golden-shards'],
+  ),
   m(
     'resharding/nodes/reshard-node',
     '&& this.#ports.pause?.isOverdue !== true',

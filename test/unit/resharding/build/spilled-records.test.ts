@@ -71,9 +71,11 @@ test('a key that another old shard writes and deletes again stays, is no stray, 
 
 test('a key that a merged shard writes too is refused, unless its own shard has deleted it', () => {
   const world = worldOf();
-  const [refused, accepted] = [buildAhead(world, 1), buildAhead(world, 1)];
+  const [refused, accepted] = [create(1, new MemoryScratch(), 'base'), buildAhead(world, 1)];
+  buildAll(refused, imagesOf(world), 1);
   world.shards[1].atomic(item.put(KEY, bytes('stray')));
-  assert.throws(refused, /exists in both shard 0 and shard 1/);
+  finish(refused.update(world.lastChanges()));
+  assert.throws(() => finish(refused.patch(0)), /exists in both shard 0 and shard 1/);
   world.shards[0].atomic(item.delete(KEY));
   accepted();
 });
