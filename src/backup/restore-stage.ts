@@ -76,7 +76,8 @@ export async function stageBackup(
       latestSlot = Math.max(latestSlot, part.slot);
     }
     if (repartition !== undefined) {
-      repartition.check({ replicas: 1 });
+      // A restore does not know the settings, and the node may keep records on disk.
+      repartition.check({ replicas: 1, coldBytesMax: Number.POSITIVE_INFINITY });
       checkDiskSpace(dirname(stage), repartition.diskBytes, shards);
       for (let shard = 0; shard < shards; shard++, progress.done++)
         await runner.run(write(shard, latestSlot, await runner.run(repartition.image(shard))));

@@ -49,6 +49,8 @@ export interface GenerationTask {
   isCompared: boolean;
   /** The limit of the new shards of all replicas. */
   storeBytesMax: number;
+  /** The disk space for their cold records. */
+  coldBytesMax: number;
   /** Every member must complete its build with the same ones. */
   clocks?: Clocks | undefined;
   /** Given if the old shards still serve. A snapshot that is missing is then replaced by a later one. */
@@ -154,7 +156,7 @@ class GenerationWriter {
 
   /** Reads the old shards, and throws if the new ones cannot be built or will not fit. */
   *read(): Generator<void> {
-    const { dataDir, old, next, storeBytesMax, clocks, purpose } = this.#task;
+    const { dataDir, old, next, storeBytesMax, coldBytesMax, clocks, purpose } = this.#task;
     const repartition = this.#repartition;
     // Reading fills the scratch files before the exact need is known. A base's snapshots may have been replaced.
     if (purpose === 'base') checkDiskSpace(dataDir, storedStateBytes(dataDir, old.shards), 0);
@@ -163,7 +165,7 @@ class GenerationWriter {
       this.#report({ step: 'read', done: shard });
       if (repartition !== undefined) yield* this.#readShard(repartition, shard);
     }
-    repartition?.check({ replicas: old.replicas, storeBytesMax }, clocks);
+    repartition?.check({ replicas: old.replicas, storeBytesMax, coldBytesMax }, clocks);
     const diskBytes = repartition?.diskBytes ?? bytesOfSnapshots(this.#snapshots);
     // Only the additional WALs need free disk space, one segment each, without which the resharded cluster cannot start.
     // The other new WALs reuse the space that is freed when the old WALs are deleted.

@@ -19,7 +19,7 @@ export { OldSnapshot };
 
 export interface GenerationBuild extends Pick<GenerationTask, 'old' | 'next' | 'owner' | 'clocks'> {
   snapshots: readonly OldSnapshot[];
-  config?: MemoryConfig & Pick<CommonConfig, 'native'>;
+  config?: MemoryConfig & Pick<CommonConfig, 'native' | 'coldBytesMax'>;
   progress: ReshardProgress;
   signal?: AbortSignal | undefined;
 }
@@ -94,7 +94,8 @@ async function build(
   const { shards, logs, routesByTag, replicas } = plan.old;
   const old = { shards, logs, routesByTag, replicas };
   const storeBytesMax = storeLimit(config, replicas, next);
-  const task = { ...place, old, snapshots, next, owner, clocks, storeBytesMax, native: config.native };
+  const { coldBytesMax, native } = config;
+  const task = { ...place, old, snapshots, next, owner, clocks, storeBytesMax, coldBytesMax, native };
   const onProgress = ({ step, done }: BuildProgress): void => progress.advance(step, done);
   progress.begin('read');
   return await (writer?.(task, onProgress) ?? runOnBuilder('build', task, { config, onProgress, signal }));

@@ -58,7 +58,9 @@ function measureMemory(
   config: DurableConfig,
 ): Record<'storeBytesMax' | 'usedBytes' | 'roomBytes', number> {
   const storeBytesMax = storeLimit(config, 1, { shards: config.shards, logs: workersAsked(config) });
-  const usedBytes = coordinator.peers.status().memory?.usedBytes ?? 0;
+  const { memory } = coordinator.peers.status();
+  // New shards that are loaded in advance have no pager, so they need memory for the cold records too.
+  const usedBytes = (memory?.usedBytes ?? 0) + (memory?.coldBytes ?? 0);
   const freeBytes = Math.min(storeBytesMax - usedBytes, freeMemory(), freeAddressSpace());
   return { storeBytesMax, usedBytes, roomBytes: freeBytes - BUILDER_FACTOR * usedBytes };
 }
@@ -146,6 +148,7 @@ export class EarlyBuild {
         owner,
         clocks,
         storeBytesMax,
+        coldBytesMax: config.coldBytesMax,
         roomBytes,
         timeZone: undefined,
         native: config.native,
