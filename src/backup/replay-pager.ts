@@ -2,10 +2,9 @@
 import { randomUUID } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { COLD_FOLDER } from '../base/limits.ts';
 import type { HostedMachine } from '../machine/hosted-machine.ts';
 import { Pager, RUN_BYTES, WAIT_MS } from '../machine/paging/pager.ts';
-import { DiskScratchFile, type ScratchFile } from '../platform/scratch-file.ts';
+import { COLD_FOLDER, DiskScratchFile, type ScratchFile } from '../platform/scratch-file.ts';
 import { isPageable } from '../replica/worker/paging.ts';
 
 /** A tool does not know the node's settings, and may run beside it, so it takes little of the memory. */

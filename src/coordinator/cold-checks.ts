@@ -3,8 +3,8 @@ import { existsSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { SynodError } from '../base/errors.ts';
 import { formatBytes } from '../base/format-bytes.ts';
-import { COLD_FOLDER } from '../base/limits.ts';
 import { linuxPart, type NativeBinding } from '../platform/addon/binding.ts';
+import { COLD_FOLDER } from '../platform/scratch-file.ts';
 import { listSnapshots, snapshotPath } from '../storage/snapshot/file-store.ts';
 
 /** A shard's snapshot has up to this many bytes of changes and replies besides its state. */

@@ -2,6 +2,9 @@
 import { closeSync, mkdirSync, openSync, readSync, rmSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 
+/** The folder of the scratch files, among a replica's snapshots. It stays empty, and shows that records have left the memory. */
+export const COLD_FOLDER = 'cold';
+
 /** The pager's port to the disk. A simulator replaces it, and so owns its latency, errors and space. */
 export interface ScratchFile {
   /** Fills the first `length` bytes of `target`, or throws. */

@@ -9,8 +9,8 @@ import { encodeTrim, readOutcome } from '../../src/wire/kv/message-commands.ts';
 import { AppliedMachine } from '../support/applied-machine.ts';
 import { effort } from '../support/effort.ts';
 import { IndexedReplica } from '../support/indexed-replica.ts';
-import { slowDisk } from '../support/test-pager.ts';
 import { codecsOf, definitionOf, payloadsOf, stories } from '../support/random-machines.ts';
+import { slowDisk } from '../support/test-pager.ts';
 
 const test = suite('property: calls on cold records');
 
@@ -22,9 +22,8 @@ test('commands, ids, timers and messages give the same replies, digests and snap
   const property = fc.property(stories, fc.constantFrom(64, 4096), (story, runBytes) => {
     const machine = defineMachine(definitionOf(codecsOf()[story.codec]) as never) as never;
     const [slice, pager] = slowDisk({ runBytes });
-    const replicas = [[], [slice, pager] as const].map(
-      (disk) => new AppliedMachine(machine, { shards: 1 }, {}, ...disk),
-    );
+    const options = { shards: 1 };
+    const replicas = [new AppliedMachine(machine, options), new AppliedMachine(machine, options, {}, slice, pager)];
     replicas[1].onPause = () => {
       pauses += 1;
       pager.drain();

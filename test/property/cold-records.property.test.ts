@@ -23,7 +23,7 @@ const disks = fc.record({
   evicts: fc.constantFrom(1, 0.5, 0.1),
   fails: fc.constantFrom(0, 0, 0.3),
 });
-type Disk = typeof disks extends fc.Arbitrary<infer Value> ? Value : never;
+type Disk = Record<'seed' | 'memoryBytes' | 'diskBytes' | 'runBytes' | 'evicts' | 'fails', number>;
 
 /** Returns the number of reads. */
 function compare(steps: Step[], { seed, evicts, fails, ...limits }: Disk): number {

@@ -1,12 +1,11 @@
 /** Gives a worker's pager its share of the limits and its time, and reports what it does (machine/paging). */
 import { join } from 'node:path';
 import { SynodError } from '../../base/errors.ts';
-import { COLD_FOLDER } from '../../base/limits.ts';
 import { RULES_15 } from '../../base/rules.ts';
 import type { HostedMachine } from '../../machine/hosted-machine.ts';
 import { KvMachine } from '../../machine/kv/machine.ts';
 import { Pager, type PagingLimits, RUN_BYTES, WAIT_MS } from '../../machine/paging/pager.ts';
-import { DiskScratchFile, type ScratchFile } from '../../platform/scratch-file.ts';
+import { COLD_FOLDER, DiskScratchFile, type ScratchFile } from '../../platform/scratch-file.ts';
 import { storeNumber } from '../../rings/counters.ts';
 import {
   STATUS_COLD_FULL_WORD,

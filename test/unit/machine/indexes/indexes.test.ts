@@ -7,6 +7,7 @@ import { defineMachine } from '../../../../src/machine/define-machine.ts';
 import type { StoreContext } from '../../../../src/machine/definition/machine-definition.ts';
 import type { StoreState } from '../../../../src/machine/definition/store-state.ts';
 import { BorrowedSources } from '../../../../src/machine/environment/determinism.ts';
+import type { EntryTree } from '../../../../src/machine/indexes/entry-tree.ts';
 import type { Indexes } from '../../../../src/machine/indexes/indexes.ts';
 import type { Leaf } from '../../../../src/machine/indexes/leaf.ts';
 import { EXPIRING, type Page, type RangeReader } from '../../../../src/machine/indexes/range-reader.ts';
@@ -61,7 +62,8 @@ test('a build counts the entries that wait for the tree, never exceeds its final
   const scanned = seen.findLast(({ count }) => count === 0) as typeof final;
   assert.equal([final.count, Math.round((10 * scanned.bytes) / final.bytes)], [8000, 5]);
   let leaves = 0;
-  for (let leaf: Leaf | undefined = indexes.all[0].entries.select(0).leaf; leaf; leaf = leaf.next) leaves++;
+  const tree = indexes.all[0].entries as EntryTree;
+  for (let leaf: Leaf | undefined = tree.select(0).leaf; leaf; leaf = leaf.next) leaves++;
   assert.is(Math.round(8000 / leaves / 10), 11, 'the leaves are nearly full');
 });
 

@@ -12,8 +12,8 @@ import { readRange } from '../../../../src/wire/kv/decode.ts';
 import { encodeAtomic, encodeRange, item } from '../../../../src/wire/kv/encode.ts';
 import { RANGE_COUNT } from '../../../../src/wire/kv/layout.ts';
 import { kv } from '../../../../src/wire/kv/single-key.ts';
-import { TestPager } from '../../../support/test-pager.ts';
 import { SharedKv, WindowReader } from '../../../support/shared-kv.ts';
+import { TestPager } from '../../../support/test-pager.ts';
 import { bytes, text } from '../../../support/upgraded-kv.ts';
 
 const test = suite('machine/paging/pager');

@@ -88,6 +88,7 @@ function sampling(meter: MemoryMeter): (progress: { step?: string; done: number 
 
 const taskOf = (clusterId: number): GenerationTask => ({
   ...{ dataDir: root, owner: OWNER, timeZone: undefined, native: 'auto', isCompared: true, storeBytesMax: Infinity },
+  coldBytesMax: 0,
   old: { shards: 2, logs: 1, routesByTag: true, replicas: 1 },
   next: { clusterId, shards: 3, logs: 1 },
   snapshots: OLD_SHARDS.map((group) => [root, OLD_ID, group, SLOT]),
