@@ -19,6 +19,11 @@ const unitsOf = (bytes: number): number => Math.ceil(bytes / UNIT_BYTES);
 
 /** The worker must end, because a part of its state is lost. Its successor loads the snapshots and the log. */
 export class ScratchFailure extends SynodError {
+  /** The inherited test would hold for every SynodError. */
+  static override [Symbol.hasInstance](value: unknown): value is ScratchFailure {
+    return Function.prototype[Symbol.hasInstance].call(ScratchFailure, value);
+  }
+
   constructor(cause: unknown) {
     const text = `The scratch file of coldBytesMax cannot be read (${(cause as Error).message}). No data is lost, because the state is loaded again. Check the disk.`;
     super('ERR_SYNOD_DIRECTORY', text, { cause });

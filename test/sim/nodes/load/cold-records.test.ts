@@ -178,9 +178,9 @@ for (const machine of ['kv', wide(1)])
 scripted('a failed read ends the worker, whose successor has all records', wide(1), async (scene) => {
   const [{ id }] = scene.hosts;
   await scene.rest();
-  let exits = 0;
+  const lines: string[] = [];
   scene.hosts[0].expectCrash();
-  scene.hosts[0].onLog = (text) => (exits += Number(text.includes('scratch file of coldBytesMax')));
+  scene.hosts[0].onLog = (text) => void lines.push(text);
   scene.fault = (file, host) => {
     if (host !== id) return;
     file.fault = 'damage';
@@ -188,7 +188,8 @@ scripted('a failed read ends the worker, whose successor has all records', wide(
   };
   await callAt(scene.hosts[1], 'propose', KEY, {}, { ...SLOW, id: 'once' });
   await scene.operator.ready();
-  assert.ok(exits > 0);
+  assert.match(lines.join('\n'), 'scratch file of coldBytesMax');
+  assert.not.match(lines.join('\n'), /shard \d+ stopped/i);
   assert.is(await callAt(scene.hosts[0], 'read', KEY, {}, { ...SLOW, consistency: 'linearizable' }), RECORDS);
 });
 

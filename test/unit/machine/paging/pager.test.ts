@@ -1,6 +1,7 @@
 /** What a store reads, writes and frees under a pager. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { SynodError } from '../../../../src/base/errors.ts';
 import { hashKey } from '../../../../src/machine/kv/block.ts';
 import { markOf } from '../../../../src/machine/kv/marks.ts';
 import { SEQUENCE, WindowMemory } from '../../../../src/machine/kv/read-window.ts';
@@ -160,6 +161,7 @@ for (const fault of ['read', 'damage'] as const)
     assert.throws(() => cold.get(keyOf(0)), isFailure);
     cold.pager.scratch.fault = undefined;
     assert.throws(() => cold.pager.check(), isFailure);
+    assert.not(isFailure(new SynodError('ERR_SYNOD_DIRECTORY', 'another failure')));
   });
 
 test('a failed write loses nothing, and is tried again', () => {
