@@ -77,7 +77,8 @@ const COMMON = [
     'tls.cert',
     'tls.key',
   ],
-  ...['client.listen', 'client.access', 'resp.listen', 'monitorListen', 'memoryBytesMax', 'timeoutMs', 'logger'],
+  ...['client.listen', 'client.access', 'resp.listen', 'monitorListen', 'memoryBytesMax', 'coldBytesMax'],
+  ...['timeoutMs', 'logger'],
 ];
 
 function settingsTable(isCommon: boolean): string {

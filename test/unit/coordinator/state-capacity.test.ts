@@ -72,7 +72,10 @@ test('the warning names the shard count only where that is the remedy', () => {
   assert.equal(use(5.9), []);
   assert.match(use(6.1)[0], /6\.1 GiB of the 7\.52 GiB .* shards: 1,.* More memory does not help.* more shards/);
   assert.equal(use(6.2), []);
-  assert.match(node(7).use(6.1)[0], /of the 7 GiB of memory .* more memory \(memoryBytesMax\)\.$/);
+  assert.match(
+    node(7).use(6.1)[0],
+    /of the 7 GiB of memory .* more memory \(memoryBytesMax\)\. [^.]* \(coldBytesMax\)\.$/,
+  );
 });
 
 test('the reserve for ids lies beyond the limit of the budget, of freed memory and of a shard', () => {
