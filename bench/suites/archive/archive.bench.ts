@@ -15,7 +15,6 @@ import { freePorts } from '../../../test/support/node-process.ts';
 import { middle } from '../../harness/compare.ts';
 import type { Settings } from '../../harness/flags.ts';
 import type { BenchCase, Context } from '../../harness/harness.ts';
-import { type Contender, ROUNDS, ratiosOf, valuesOf } from '../../harness/rounds.ts';
 import type { Figures } from '../../harness/row.ts';
 import { walletFor } from '../../loads/wallet.ts';
 import { ARCHIVE, backUp, Deployment, startBucket, sum } from './deployment.ts';
@@ -25,9 +24,13 @@ const [NODES, CALLERS] = [3, 48];
 const MIB = 1 << 20;
 /** The archive writes once in this time, so shorter windows would miss its work. */
 const PERIOD_MS = 1000;
+/** The rounds of each start order. The rate rises for as long as V8 compiles, so the first ones do not count. */
+const [WARM_ROUNDS, ROUNDS] = [4, 8];
 const TRIALS = 5;
 const TIMED_KEYS = 16;
 const IDLE_MS = 62_000;
+/** A failover has ended once the store has had no PUT for this long, and must end within this many such waits. */
+const [SETTLED_MS, SETTLE_WAITS] = [5000, 6];
 /** The long log of `memory` is written for this many times as long as the short one. */
 const LONGER = 5;
 
@@ -35,8 +38,8 @@ export function archiveCases(): BenchCase[] {
   const machine = walletFor(new URL('../../../', import.meta.url));
   const cases: [string, number, BenchCase['run']][] = [
     ['lost', 12, lost],
-    ['rate-put', 20, (context) => rate(context, {})],
-    ['rate-machine', 20, (context) => rate(context, { machine })],
+    ['rate-put', 54, (context) => rate(context, {})],
+    ['rate-machine', 54, (context) => rate(context, { machine })],
     ['requests', 30, requests],
     ['memory', 25, memory],
   ];
@@ -72,32 +75,52 @@ async function oldestWrite(bucket: BucketServer, home: string): Promise<number> 
   return Math.min(...(await Promise.all(reads)).map((entry) => Number(entry?.value)));
 }
 
-async function rate({ settings, scratch }: Context, options: NodeOptions): Promise<Figures> {
+/** The rate of a cluster depends on when its processes have started, so each cluster starts first once. */
+async function rate(context: Context, options: NodeOptions): Promise<Figures> {
+  const [first, second] = [await pairRates(context, options, true), await pairRates(context, options, false)];
+  const all = [...first, ...second];
+  const ratios = all.map(({ own, other }) => own / other);
+  const meanOf = (rounds: Rates[], side: keyof Rates): number => sum(rounds.map((one) => one[side])) / rounds.length;
+  // A median would hide the costs that arise only in some rounds.
+  const ratioOf = (rounds: Rates[]): number => meanOf(rounds, 'own') / meanOf(rounds, 'other');
+  return {
+    ...{ operation: 'writes', opsPerSecond: meanOf(all, 'own'), withoutPerSecond: meanOf(all, 'other') },
+    ...{ timesWithout: ratioOf(all), timesIfFirst: ratioOf(first), timesIfSecond: ratioOf(second) },
+    ...{ timesWithoutMin: Math.min(...ratios), timesWithoutMax: Math.max(...ratios) },
+  };
+}
+
+/** The writes per second in one round, with the archive and without it. */
+interface Rates {
+  own: number;
+  other: number;
+}
+
+async function pairRates({ settings, scratch }: Context, options: NodeOptions, isFirst: boolean): Promise<Rates[]> {
   const common = { ...options, ...(settings.given.includes('shards') && { shards: settings.shards }) };
   await using bucket = await startBucket();
-  await using archiving = await Deployment.start(bucket, scratch(), NODES, { ...common, archive: ARCHIVE });
-  await using plain = await Deployment.start(bucket, scratch(), NODES, common);
-  const [own, other] = [archiving, plain].map((nodes): Contender & { nodes: Deployment } => ({
-    ...{ nodes, round: undefined, readings: [] },
-  }));
+  const start = (isArchived: boolean): Promise<Deployment> =>
+    Deployment.start(bucket, scratch(), NODES, { ...common, ...(isArchived && { archive: ARCHIVE }) });
+  await using first = await start(isFirst);
+  await using second = await start(!isFirst);
+  const [archiving, turns] = [isFirst ? first : second, [first, second]];
   const ms = PERIOD_MS * Math.max(1, Math.round((2 * settings.seconds) / 3));
+  const rounds: Rates[] = [];
   await archiving.archived();
-  for (const { nodes } of [own, other]) await nodes.run(usualLoad(settings), ms);
-  for (let round = 0; round < (settings.smoke ? 1 : ROUNDS); round++) {
-    for (const { nodes, readings } of round % 2 === 0 ? [own, other] : [other, own]) {
-      // The archive uploads the writes of the second before, so the window needs a loaded second before it, and the
-      // other cluster's turn must wait for the last upload.
+  for (let round = settings.smoke ? ROUNDS - 1 : -WARM_ROUNDS; round < ROUNDS; round++) {
+    const rates = { own: 0, other: 0 };
+    for (const nodes of turns) {
+      // The archive uploads the writes of the second before. This unmeasured second gives the window a full upload,
+      // and takes the last upload of the previous turn.
       await nodes.run(usualLoad(settings), PERIOD_MS);
-      readings.push({ perSecond: await nodes.run(usualLoad(settings), ms) });
-      await (nodes === archiving ? archiving.archived() : pause(PERIOD_MS / 2));
+      rates[nodes === archiving ? 'own' : 'other'] = await nodes.run(usualLoad(settings), ms);
     }
+    if (round >= 0) rounds.push(rates);
+    turns.reverse();
   }
-  const ratios = ratiosOf(own, other);
-  return {
-    ...{ operation: 'writes', opsPerSecond: middle(valuesOf(own, 'perSecond')) },
-    withoutPerSecond: middle(valuesOf(other, 'perSecond')),
-    ...{ timesWithout: middle(ratios), timesWithoutMin: Math.min(...ratios), timesWithoutMax: Math.max(...ratios) },
-  };
+  // An archive that had stopped would have cost nothing.
+  await archiving.archived();
+  return rounds;
 }
 
 const bytesOf = ({ objects }: BucketServer): number => sum(objects.values().map(({ length }) => length));
@@ -116,6 +139,15 @@ async function received(bucket: BucketServer, work: () => Promise<unknown>) {
   };
 }
 
+async function untilNoPuts(bucket: BucketServer, ms: number): Promise<void> {
+  for (let waits = 0; waits < SETTLE_WAITS; waits++) {
+    const before = bucket.counts['PUT'];
+    await pause(ms);
+    if (bucket.counts['PUT'] === before) return;
+  }
+  throw new Error('The archive of an idle cluster keeps writing.');
+}
+
 async function requests({ settings, scratch }: Context): Promise<Figures> {
   await using bucket = await startBucket();
   await using nodes = await Deployment.start(bucket, scratch(), NODES, { archive: ARCHIVE });
@@ -129,13 +161,15 @@ async function requests({ settings, scratch }: Context): Promise<Figures> {
   const large = await received(bucket, () => nodes.run({ callers: 4, keys: 16, bytes: 1 << 16, periodMs: 100 }, ms));
   const writer = await nodes.archived();
   const failover = await received(bucket, () => nodes.kill([writer]).then(() => nodes.archived()));
-  await pause(2 * PERIOD_MS);
+  // The first successor may hand over to the preferred leader, which begins a run too.
+  const handover = await received(bucket, () => untilNoPuts(bucket, settings.smoke ? PERIOD_MS : SETTLED_MS));
   const idle = await received(bucket, () => pause(settings.smoke ? PERIOD_MS : IDLE_MS));
   return {
     ...{ operation: 'writes', opsPerSecond: perSecond, putsPerSecond: usual.puts / usual.seconds },
     bytesPerWrite: usual.bytes / usual.seconds / perSecond,
     ...{ largeMibPerSecond: large.bytes / MIB / large.seconds, largePutsPerSecond: large.puts / large.seconds },
-    ...{ failoverSeconds: failover.seconds, failoverPuts: failover.puts, failoverBaseParts: failover.baseParts },
+    ...{ failoverSeconds: failover.seconds, failoverPuts: failover.puts + handover.puts },
+    failoverBaseParts: failover.baseParts + handover.baseParts,
     ...{ idleSeconds: idle.seconds, idlePuts: idle.puts, otherRequests: usual.others + large.others + idle.others },
   };
 }
