@@ -9,6 +9,9 @@ import type { ArchiveStore } from './store.ts';
 /** A single letter is a drive of Windows. */
 const SCHEME = /^\s*([a-z][a-z\d+]+):\//i;
 
+/** True if the location looks like a URL, and so may contain a password. */
+export const hasScheme = (location: string): boolean => SCHEME.test(location);
+
 /**
  * Checks the form of the location and of the `AWS_` variables, and contacts nothing. A process should open one store
  * and keep it (see `storeUntil`), because each store on a hung mount occupies a thread of Node's pool.

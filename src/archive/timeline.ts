@@ -5,14 +5,14 @@
  *   ──▶ 7 ──▶ 8 ──▶ 9 ──▶ 10      the line
  *        └──▶ 8'                  a deposed leader's last words, or else a copy of the cluster
  */
-import { globSync } from 'node:fs';
+import { existsSync, globSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { showTime } from '../backup/node-history.ts';
 import type { Span } from '../backup/shard-history.ts';
 import { SynodError } from '../base/errors.ts';
 import { inEachShard } from '../coordinator/each-shard.ts';
 import { headName, logName, numberOf, RUN_NAME, type Run, unreadable } from './format.ts';
-import { openStore } from './open-store.ts';
+import { hasScheme, openStore } from './open-store.ts';
 import { chainOf, countLog, listRuns, newestOf, progressOf, type Runs, readRuns } from './runs.ts';
 import type { ArchiveStore } from './store.ts';
 
@@ -39,10 +39,11 @@ function split(location: string): { place: string; named?: string } {
   return at >= 0 && RUN_NAME.test(named) ? { place: location.slice(0, at), named } : { place: location };
 }
 
-/** Tells the location of an archive from a data directory. */
+/** Tells the location of an archive from a data directory. Any URL counts, because `openStore` refuses it without repeating it. */
 export function isArchive(location: string): boolean {
   const { place } = split(location);
-  return place.startsWith('s3://') || globSync('*/head', { cwd: place }).some((path) => RUN_NAME.test(dirname(path)));
+  if (hasScheme(place) && !existsSync(place)) return true;
+  return globSync('*/head', { cwd: place }).some((path) => RUN_NAME.test(dirname(path)));
 }
 
 export class Timeline {

@@ -145,6 +145,8 @@ test('a malformed location or a missing key fails the start, and is repeated now
     await runCli(['log', 'inspect', archive], { environment }),
   ];
   for (const { code, stderr } of runs) assert.equal([code, /not of the form s3:/.test(stderr)], [2, true], stderr);
+  runs.push(await runCli(['log', 'inspect', archive.replace('s3://', 'https://').replace('synod', '127.0.0.1')]));
+  assert.match(runs.at(-1)?.stderr as string, 'Give a path or s3://bucket/prefix');
   assert.not.match(inspect([errors, log, runs], { depth: null }), 'MadeUp');
   assert.equal(scene.bucket.counts, {});
 });

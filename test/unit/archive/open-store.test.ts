@@ -4,6 +4,7 @@ import * as assert from 'uvu/assert';
 import { DirectoryStore } from '../../../src/archive/directory-store.ts';
 import { openStore } from '../../../src/archive/open-store.ts';
 import { parseLocation } from '../../../src/archive/s3/location.ts';
+import { isArchive } from '../../../src/archive/timeline.ts';
 import { KEYS } from '../../support/bucket-server.ts';
 import { failureOf } from '../../support/store-contract.ts';
 
@@ -38,6 +39,12 @@ test('a malformed location or variable is refused with its remedy, and is not re
     assert.match(error.message, text);
     assert.not.match(inspect(error), /hidden|MadeUp/);
   }
+});
+
+test('log inspect takes any URL for an archive, so that it is not repeated as a missing directory', () => {
+  for (const url of ['s3://b/p', 'S3://key:hidden@b', 'https://user:hidden@example.com/b'])
+    assert.ok(isArchive(url), url);
+  for (const path of ['node-1', 'D:/node-1', './https://node-1']) assert.not(isArchive(path), path);
 });
 
 test('Amazon gets the bucket in the host name unless it has a dot, and other stores get it in the path', () => {
