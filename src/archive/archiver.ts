@@ -19,6 +19,8 @@ const LOOK_MS = 1000;
 const RETRY_MS_MAX = { outage: 4000, settings: 60_000 };
 /** The last request ends this long after closing has begun. */
 const CLOSING_MS = 3000;
+/** A base ends earlier, which leaves time to delete its parts. */
+const CLOSING_BASE_MS = 2500;
 /** A resharding, whose callers wait, lets that request run in the background after this long. */
 const RESHARDING_MS = 50;
 
@@ -91,17 +93,24 @@ export class Archiver implements CoordinatorArchiver {
       setTimeout(() => controller.abort(), CLOSING_MS).unref(),
       setTimeout(waited.resolve, isResharding ? RESHARDING_MS : CLOSING_MS),
     ];
-    writer.close();
+    writer.close(CLOSING_BASE_MS);
     const isDone = await Promise.race([ended.then(() => true), waited.promise]);
     if (isDone === true) for (const timer of timers) clearTimeout(timer);
-    if (!isResharding) this.#reportUnfinished(isDone === true || writer.isComplete);
+    if (!isResharding) this.#reportUnfinished(writer, isDone === true);
   }
 
-  #reportUnfinished(isComplete: boolean): void {
-    if (isComplete) this.#report.log();
-    else
-      this.#coordinator.reporter.warn(
-        `The archive ${this.#location} may lack the last writes, because closing waits only ${CLOSING_MS / 1000} s for it. The next leader adds them.`,
+  #reportUnfinished({ leavesBase, isComplete }: Writer, isDone: boolean): void {
+    const [{ reporter }, archive] = [this.#coordinator, `The archive ${this.#location}`];
+    if (isDone || isComplete) this.#report.log();
+    if (leavesBase)
+      reporter.warn(
+        `${archive} needs a new base, which was not stored in the ${CLOSING_BASE_MS / 1000} s that closing allows. Until it is, ` +
+          `${isComplete ? 'old data stays and a restore takes longer' : 'the last writes may be lost'}. ` +
+          'Check the store, or keep the program open once for as long as a backup takes.',
+      );
+    else if (!isDone && !isComplete)
+      reporter.warn(
+        `${archive} may lack the last writes, because closing waits only ${CLOSING_MS / 1000} s for it. The next leader adds them.`,
       );
   }
 

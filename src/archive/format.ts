@@ -18,6 +18,7 @@ import { constants, zstdCompress, zstdDecompress } from 'node:zlib';
 import { noBackup } from '../backup/format.ts';
 import { align } from '../base/bits.ts';
 import { SynodError } from '../base/errors.ts';
+import { release } from '../base/release.ts';
 import type { GroupId, Slot } from '../base/types.ts';
 import type { HistoryIdentity } from '../replica/apply/history-identity.ts';
 import type { Checkpoint } from '../replica/group/recovery.ts';
@@ -45,6 +46,8 @@ export interface BaseName {
   atMs: number;
   /** Stands for the code, the options and the time zone of the machine that took it. It is '' once other code has followed. */
   code: string;
+  /** When closing last ran out of time for the next base. */
+  missedMs?: number | undefined;
 }
 
 /** How far the archive reaches. The arrays have a number for each shard. */
@@ -131,9 +134,14 @@ export function compress(object: Uint8Array): Promise<Uint8Array> {
   return promisify(zstdCompress)(object, { chunkSize, params: PARAMETERS });
 }
 
-export function encode(head: RunHead | LogHead, data: readonly Uint8Array[] = []): Promise<Uint8Array> {
+/** Frees the buffers of `data`. As garbage, they would cause a full collection every few seconds. */
+export async function encode(head: RunHead | LogHead, data: readonly Uint8Array[] = []): Promise<Uint8Array> {
   const dataBytes = data.reduce((sum, { length }) => sum + length, 0);
-  return compress(Buffer.concat([frontOf(head, dataBytes), ...data]));
+  const object = Buffer.concat([frontOf(head, dataBytes), ...data]);
+  for (const bytes of data) release(bytes);
+  const compressed = await compress(object);
+  release(object);
+  return compressed;
 }
 
 /** Returns undefined if the object is damaged. */

@@ -7,6 +7,7 @@ import type { BackupSource } from '../backup/take.ts';
 import type { GroupId, Slot } from '../base/types.ts';
 import { awaitApplied, barrierOf } from '../capture/barrier.ts';
 import type { Coordinator } from '../coordinator/coordinator.ts';
+import { inEachShard } from '../coordinator/each-shard.ts';
 import type { HistoryIdentity } from '../replica/apply/history-identity.ts';
 import type { ChosenSlots } from '../replica/worker/protocol.ts';
 import type { LogEnd } from '../storage/datadir/log-ends-file.ts';
@@ -23,6 +24,8 @@ export class ArchiveSource {
   readonly #coordinator: Coordinator;
   /** A key of each shard. */
   readonly #keys: readonly string[];
+  #settledMs = 0;
+  #isSettling = false;
 
   constructor(coordinator: Coordinator) {
     this.#coordinator = coordinator;
@@ -58,11 +61,6 @@ export class ArchiveSource {
   get isAtRest(): boolean {
     const { calls, peers } = this.#coordinator;
     return calls.isClosing && !calls.isRetired && (peers?.others.length ?? 0) === 0;
-  }
-
-  /** While the members change, no majority confirms the ends of the logs. */
-  get canConfirm(): boolean {
-    return this.#coordinator.peers?.members.isChanging !== true;
   }
 
   history(): Promise<HistoryIdentity | undefined> {
@@ -112,6 +110,28 @@ export class ArchiveSource {
     if (this.takesCalls) await awaitApplied(barrierOf(this.#coordinator), shard, this.#keys[shard]);
   }
 
+  /**
+   * While the members change, no majority confirms the ends of the logs, so each call begins a round of reads instead.
+   * Returns the start of the last round that has succeeded: this process has applied every earlier write. Otherwise returns 0.
+   */
+  settledMs(): number {
+    if (this.#coordinator.peers?.members.isChanging !== true || !this.takesCalls) return 0;
+    if (!this.#isSettling) void this.#settleAll();
+    return this.#settledMs;
+  }
+
+  async #settleAll(): Promise<void> {
+    const beganMs = Date.now();
+    this.#isSettling = true;
+    try {
+      await inEachShard(this.shards, (shard) => this.settle(shard));
+      this.#settledMs = beganMs;
+    } catch {
+      // reason: the lag grows, and is reported.
+    }
+    this.#isSettling = false;
+  }
+
   /** Lets a node that was paused or cut off learn that it no longer leads. */
   async confirmLead(): Promise<void> {
     if ((this.#coordinator.peers?.others.length ?? 0) > 0) await this.settle(WRITER_SHARD);
@@ -124,8 +144,7 @@ export class ArchiveSource {
   /** Has each shard's log kept from its slot on, as for a lagging member, here and at every member with the setting. */
   keep(ends: [GroupId, Slot][]): void {
     const { peers } = this.#coordinator;
-    for (const [shard, slot] of ends)
-      for (const worker of this.#coordinator.slotsOf(shard)) worker.post({ kind: 'keep', groupId: shard, slot });
+    for (const [shard, slot] of ends) this.#coordinator.keepLog(shard, slot);
     for (const id of peers?.others.filter((other) => peers.archiveNotes.get(other) !== undefined) ?? [])
       for (let at = 0; at < ends.length; at += ENDS_PER_MESSAGE)
         peers?.send(id, { archiveEnds: ends.slice(at, at + ENDS_PER_MESSAGE) });

@@ -7,6 +7,8 @@
  *      └──────▶ baseless ───────────────┘◀─────────────┘
  */
 import type { SynodError } from '../base/errors.ts';
+import { release } from '../base/release.ts';
+import { inEachShard } from '../coordinator/each-shard.ts';
 import type { HistoryIdentity } from '../replica/apply/history-identity.ts';
 import { reportAgeMsMax } from '../storage/datadir/log-ends-file.ts';
 import { type UploadedBase, uploadBase } from './base-upload.ts';
@@ -80,6 +82,8 @@ export class Writer {
   #history!: HistoryIdentity;
   #tail!: LogTail;
   #upload!: Upload;
+  /** The run of the last base that was begun, until it is adopted. */
+  #unnamed: string | undefined;
   /** What the last log object has covered. `activity` is undefined if slots may wait. */
   #written: { activity: number | undefined; at: number; activeMs: number } = {
     activity: undefined,
@@ -95,6 +99,10 @@ export class Writer {
   /** Set once this writer has adopted a base, and once it has begun one at rest. */
   #hasTakenBase = false;
   #hasBegunAtRest = false;
+  /** Set from the beginning of a base, or from closing without one that is due, until a base is adopted. */
+  #owesBase = false;
+  /** Is aborted when closing has no more time for a base. */
+  readonly #baseTime = new AbortController();
   /** Set if objects that this writer builds on have vanished. */
   #isUprooted = false;
   #isClosing = false;
@@ -121,9 +129,15 @@ export class Writer {
     return this.#ports.source.term !== this.#term;
   }
 
+  /** True if the process closes without a base that is due, and has no successor that takes it. */
+  get leavesBase(): boolean {
+    return this.#owesBase && this.#ports.source.isAtRest;
+  }
+
   /** Resolves after `close`. Rejects if the term ends, or if the writer must begin again. */
   async write(): Promise<void> {
     for (let state: State = 'joining'; state !== 'ended'; state = await this.#handle(state)) this.#refuseDeposed();
+    if (this.leavesBase && this.#unnamed !== undefined) await this.#dropBase(this.#unnamed);
     // A program that always closes at once would otherwise never delete anything.
     if (this.#hasTakenBase && this.#ports.source.isAtRest) await this.#sweep();
   }
@@ -143,9 +157,13 @@ export class Writer {
     }
   }
 
-  /** Lets `write` end once the last slots are stored. */
-  close(): void {
+  /** Lets `write` end once the last slots are stored. At rest, a base gets `baseMs`. */
+  close(baseMs: number): void {
     this.#isClosing = true;
+    if (this.#ports.source.isAtRest) {
+      if (this.#hasMissedBase()) this.#baseTime.abort();
+      else setTimeout(() => this.#baseTime.abort(), baseMs).unref();
+    }
     this.#wake();
   }
 
@@ -187,7 +205,8 @@ export class Writer {
 
   async #baseless(): Promise<State> {
     const { source } = this.#ports;
-    if (this.#isClosing && !source.isAtRest) return 'ended';
+    this.#owesBase = true;
+    if (this.#isClosing && (!source.isAtRest || this.#baseTime.signal.aborted)) return 'ended';
     if (!this.#isClosing && (!source.takesCalls || performance.now() < this.#restsUntil)) {
       await this.#sleep(EVERY_MS);
       return 'baseless';
@@ -235,21 +254,39 @@ export class Writer {
 
   /** At rest, no successor takes a base that is due, and the next start may be as short as this one. */
   async #afterLastSlots(): Promise<State> {
-    return this.#ports.source.isAtRest && !this.#hasBegunAtRest && this.#isBaseDue() ? this.#beginBase(true) : 'ended';
+    if (!this.#ports.source.isAtRest || this.#hasBegunAtRest || !this.#isBaseDue()) return 'ended';
+    this.#owesBase = true;
+    return this.#baseTime.signal.aborted || this.#hasMissedBase() ? 'ended' : this.#beginBase(true);
+  }
+
+  /** After running out of time, closing waits for no base for one interval, unless the new writes cannot be restored without it. */
+  #hasMissedBase(): boolean {
+    const { code, missedMs = Number.NEGATIVE_INFINITY } = this.#run?.base ?? {};
+    return code === this.#ports.source.code && Math.abs(Date.now() - missedMs) < this.#baseEveryMs;
+  }
+
+  /** Nothing expires without a new base, so the parts of each attempt would pile up. */
+  async #dropBase(run: string): Promise<void> {
+    const [base, folder] = [this.#run?.base, `${run}/base/`];
+    if (base !== undefined && this.#baseTime.signal.aborted && !this.#hasMissedBase())
+      await this.#begin({ ...base, missedMs: Date.now() }, true);
+    const parts = await this.#store.list(folder);
+    await inEachShard(parts.length, (i) => this.#store.delete(folder + parts[i]));
   }
 
   /** Each attempt has a run of its own, because no object may change. */
   async #beginBase(isContinued: boolean): Promise<State> {
-    const { source, signal } = this.#ports;
-    this.#hasBegunAtRest = source.isAtRest;
+    const { source } = this.#ports;
+    const signal = AbortSignal.any([this.#ports.signal, this.#baseTime.signal]);
+    [this.#hasBegunAtRest, this.#owesBase] = [source.isAtRest, true];
     await this.#begin(isContinued ? this.#run?.base : undefined, isContinued);
     const end = (outcome: UploadedBase | Error): void => {
       upload.outcome = outcome;
       this.#wake();
     };
-    const uploaded = uploadBase(source, { put: (name, bytes) => this.#put(name, bytes) }, this.run, signal);
+    const uploaded = uploadBase(source, { put: (name, bytes) => this.#put(name, bytes, signal) }, this.run, signal);
     const upload: Upload = { began: performance.now(), ended: uploaded.then(end, end) };
-    this.#upload = upload;
+    [this.#upload, this.#unnamed] = [upload, this.run];
     return 'uploading';
   }
 
@@ -257,6 +294,8 @@ export class Writer {
     const { report } = this.#ports;
     this.#tail.replayBytes = 0;
     this.#tail.confirm(completeMs);
+    // From here on, a head may name the parts.
+    [this.#unnamed, this.#owesBase] = [undefined, false];
     await this.#begin(name, isContinued);
     [this.#failedBases, this.#sweepsAt, this.#isUprooted] = [0, 0, false];
     this.#hasTakenBase = true;
@@ -300,7 +339,7 @@ export class Writer {
   async #advance(isForced: boolean): Promise<Collected['outcome']> {
     const { source, report } = this.#ports;
     const [tail, written, isLast] = [this.#tail, this.#written, this.#isClosing];
-    const [nowMs, confirmations, activity] = [Date.now(), source.confirmedEnds(), source.activity()];
+    const [settledMs, confirmations, activity] = [source.settledMs(), source.confirmedEnds(), source.activity()];
     const [storedMs, idleMs] = [tail.completeMs(), tail.completeMs(confirmations)];
     // One more object confirms the moment of the last write. A leader that is cut off has nothing to confirm.
     const isConfirming = storedMs < written.activeMs && idleMs >= written.activeMs;
@@ -312,9 +351,8 @@ export class Writer {
     if (outcome === 'gone') report.set('gap', GAP);
     const hasBase = this.#run?.base !== undefined;
     report.cause = !hasBase || outcome === 'gone' ? CAUSES.base : outcome === 'full' ? CAUSES.store : CAUSES.majority;
-    const isExcused = outcome === 'drained' && !source.canConfirm;
     this.isComplete = isLast && outcome === 'drained' && this.#run?.base?.code === source.code;
-    if (hasBase) report.safeMs = isExcused ? nowMs : isDue ? tail.completeMs() : idleMs;
+    if (hasBase) report.safeMs = Math.max(isDue ? tail.completeMs() : idleMs, outcome === 'drained' ? settledMs : 0);
     if (performance.now() >= this.#keepsAt) {
       this.#keepsAt = performance.now() + IDLE_MS;
       tail.keep();
@@ -329,7 +367,9 @@ export class Writer {
     const { parts, data, outcome } = await tail.collect();
     const { progress } = tail;
     this.#ports.report.cause = CAUSES.store;
-    await this.#put(name, await encode({ name, progress, parts }, data.splice(0)));
+    const object = await encode({ name, progress, parts }, data);
+    await this.#put(name, object);
+    release(object);
     this.#count += 1;
     this.#written = { activity: outcome === 'drained' ? activity : undefined, at, activeMs };
     tail.keep(new Set(parts.map(({ shard }) => shard)));
@@ -337,17 +377,18 @@ export class Writer {
     return outcome;
   }
 
-  /** Repeats the request, with the same bytes, for as long as the term lasts. */
-  async #put(name: string, bytes: Uint8Array): Promise<void> {
-    const { report } = this.#ports;
+  /** Repeats the request, with the same bytes, for as long as the term lasts and `signal` allows. */
+  async #put(name: string, bytes: Uint8Array, signal = this.#ports.signal): Promise<void> {
+    const { report, store } = this.#ports;
     for (let pauseMs = RETRY_MS.first; ; pauseMs = Math.min(2 * pauseMs, RETRY_MS.most)) {
       this.#refuseDeposed();
       try {
-        await this.#store.put(name, bytes);
+        await store.put(name, bytes, signal);
         report.set('store', undefined);
         return;
       } catch (error) {
         this.#refuseDeposed();
+        signal.throwIfAborted();
         report.set('store', `The archive is falling behind. ${(error as SynodError).message}`);
         if (this.#isClosing) throw error;
         // A full store gets room again only in this way.

@@ -36,7 +36,7 @@ export const ARCHIVE_MUTATIONS: readonly Mutation[] = [
   inArchive('reader', 'forkMs <= timeMs', 'false', 'one of two histories is chosen silently (A3)'),
   inArchive('base-upload', 'await store.put(', 'void store.put(', 'a head names a base that is not stored yet (A4)'),
   ...[
-    ['archive/source', "worker.post({ kind: 'keep', groupId: shard, slot });", ';', 'the writer keeps archived slots'],
+    ['archive/source', 'this.#coordinator.keepLog(shard, slot);', ';', 'the writer keeps archived slots'],
     ['coordinator/peers', 'this.#keepForArchive(message)', 'void message', 'a follower keeps archived slots'],
     ['replica/snapshot/manager', 'this.#awaitsMark() &&', 'false &&', 'a start drops the log below its snapshot'],
     ['replica/snapshot/manager', 'this.#options.isArchived === true ?', 'false ?', 'a start ends the hold on the log'],
@@ -96,7 +96,16 @@ export const ARCHIVE_MUTATIONS: readonly Mutation[] = [
   ),
   inArchive('writer', 'this.#afterLastSlots() :', "'ended' :", 'a short program never takes another base'),
   inArchive('writer', 'this.#hasTakenBase = true;', '', 'a short program never deletes old runs'),
-  inArchive('archiver', ' || writer.isComplete', '', 'closing warns about writes that are stored'),
+  inArchive('archiver', '${isComplete ?', '${false ?', 'closing warns about writes that are stored'),
+  inArchive('archiver', 'if (leavesBase)', 'if (false)', 'closing is silent about a base that it gives up'),
+  inArchive('writer', 'this.#store.delete(folder + parts[i])', '0', 'the parts of a base that was given up stay'),
+  inArchive('writer', 'missedMs: Date.now()', '', 'each close waits for a base that is too slow'),
+  inArchive('writer', 'code === this.#ports.source.code &&', '', 'closing skips the base that new code needs'),
+  inArchive('writer', 'source.settledMs()', '0', 'a change of members counts as a lag'),
+  inArchive('source', 'await inEachShard(', 'void inEachShard(', 'a change of members hides a lag'),
+  m('archive/timeline', 'hasScheme(place) &&', 'false &&', 'archive: a URL is repeated as a path', [
+    'unit/archive/open-store',
+  ]),
   inArchive(
     'timeline',
     '> fromMs + LATE_MS',

@@ -44,6 +44,8 @@ export class SimArchive {
   onChange = (): void => {};
   readonly #operator: Operator;
   readonly #runs = new Map<string, KnownRun>();
+  /** The parts of bases that their own writer has given up. */
+  readonly #dropped = new Set<string>();
 
   /** Nodes get the setting from their next start on. */
   constructor(operator: Operator, archiveMs?: number) {
@@ -138,7 +140,7 @@ export class SimArchive {
     // A deposed writer may name what its successor has deleted since.
     const names = Array.from({ length: base?.parts ?? 0 }, (_, part) => baseName(base?.run as string, part));
     if (previous !== undefined && previous.count > 0) names.push(logName(previous.run, previous.count - 1));
-    const early = names.find((name) => !this.stored.includes(name));
+    const early = names.find((name) => !this.stored.includes(name) || this.#dropped.has(name));
     if (early !== undefined) return `names ${early}, which is not stored`;
     if (previous?.isContinued !== true) return undefined;
     const before = this.#runs.get(previous.run)?.progress[previous.count];
@@ -169,10 +171,15 @@ export class SimArchive {
 
   #checkDeleted(name: string): string | undefined {
     const [run, folder] = name.split('/');
+    const { world } = this.#operator.around;
     this.deleted.push(name);
     this.#operator.tally('deleted objects');
+    const isNamed = this.#runs.values().some(({ head }) => head.base?.run === run);
+    if (folder === 'base' && !isNamed && this.#runs.get(run)?.owner === world.current.process) {
+      this.#dropped.add(name);
+      return undefined;
+    }
     if (folder !== 'head') return this.has(`${run}/head`) ? 'is deleted before its head' : undefined;
-    const { world } = this.#operator.around;
     const nowMs = Date.now() - (world.skewsMs.get(world.current.process.host) ?? 0);
     for (const { head, progress } of this.#runs.values()) {
       const isRetained = (progress.at(-1)?.completeMs ?? 0) > nowMs - head.keepMs;

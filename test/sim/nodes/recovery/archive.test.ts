@@ -23,7 +23,8 @@ import { VOLUME } from '../system/shared-volume.ts';
 import type { Process } from '../system/world.ts';
 
 const test = suite('sim nodes: the archive');
-const YEAR_MS = 365 * 86_400_000;
+const DAY_MS = 86_400_000;
+const YEAR_MS = 365 * DAY_MS;
 const machineUrl = (name: string): string => new URL(`../machines/${name}`, import.meta.url).href;
 const nodeOf = ({ node }: Host): Node => node as Node;
 const errorAt = (host: Host): string | undefined => nodeOf(host).status().archive?.error;
@@ -156,6 +157,18 @@ scripted(
   },
 );
 
+scripted('once a failover has ended, an idle cluster stores one object a minute', async (scene) => {
+  const { archive } = scene;
+  await scene.start();
+  await scene.write(2);
+  (await archive.secured()).kill();
+  await archive.secured();
+  await scene.sleep(10_000);
+  const before = archive.stored.length;
+  await scene.sleep(62_000);
+  assert.is(archive.stored.length - before, 1);
+});
+
 scripted(
   'while the store is away, writes go on, the log is kept, the cause is reported, and no moment is lost',
   async (scene) => {
@@ -215,9 +228,7 @@ scripted(
     for (const host of hosts.filter(({ node }) => node)) {
       // This ends the hold on the log, as its limits do.
       const { coordinator } = nodeOf(host);
-      for (const groupId of [0, 1])
-        for (const worker of coordinator.slotsOf(groupId))
-          await host.execute(async () => worker.post({ kind: 'keep', groupId, slot: Number.MAX_SAFE_INTEGER }));
+      for (const shard of [0, 1]) await host.execute(async () => coordinator.keepLog(shard, Number.MAX_SAFE_INTEGER));
       await scene.truncate(host);
     }
     // The successor knows the lag.
@@ -614,12 +625,12 @@ scripted(
   { machine: machineUrl('sum-machine.js?kind=store&factor=1'), archiveMs: 40_000 },
 );
 
-scripted('closing gives up a base after 3 s, and does not warn about writes that are stored', async (scene) => {
+scripted('closing with a hung store warns about the base, and not about writes that are stored', async (scene) => {
   const { archive } = scene;
   const [host, lines] = [await scene.openCluster(), [] as string[]];
   await archive.secured([host]);
   await host.stop('close');
-  scene.operator.around.world.skewsMs.set(host.id, 2 * 86_400_000);
+  scene.operator.around.world.skewsMs.set(host.id, 2 * DAY_MS);
   host.onLog = (text) => void lines.push(text);
   archive.volume.latencyMs = 20;
   archive.onChange = () => {
@@ -630,8 +641,78 @@ scripted('closing gives up a base after 3 s, and does not warn about writes that
   await host.stop('close');
   archive.onChange = () => {};
   archive.volume.state = 'up';
-  assert.equal([lines, archive.bases, await scene.countAt()], [[], 2, 1]);
+  assert.equal([lines.length, archive.bases, await scene.countAt()], [1, 2, 1]);
+  assert.match(lines[0], /needs a new base.* old data stays/);
 });
+
+scripted(
+  'a base that is too slow for closing is reported and deleted, and then waits for a longer start or for new code',
+  async (scene) => {
+    const { archive, operator } = scene;
+    const { world, settings } = operator.around;
+    const host = new ClusterHost(1, { members: [] }, operator.around);
+    archive.volume.latencyMs = 5;
+    /** Runs the program once. Returns whether closing has waited, its warnings, and the number of stored bases. */
+    const run = async (partMs: number, openMs = 0): Promise<[boolean, number, number]> => {
+      let warnings = 0;
+      host.onLog = (text) => void (warnings += Number(/needs a new base.* old data stays/.test(text)));
+      archive.onChange = () => {
+        if (partMs === 0 || !archive.stored.at(-1)?.includes('/base/')) return;
+        archive.volume.state = 'hung';
+        archive.onChange = () => {};
+        void scene.sleep(partMs).then(() => (archive.volume.state = 'up'));
+      };
+      await propose(await scene.openCluster(host), 1);
+      if (openMs > 0) await scene.sleep(openMs);
+      const startMs = world.now;
+      await host.stop('close');
+      const hasWaited = world.now - startMs > 2000;
+      await scene.sleep(partMs);
+      assert.type(await scene.countAt(undefined, ARCHIVE, settings.machine as string), 'number');
+      return [
+        hasWaited,
+        warnings,
+        archive.stored.filter((name) => name.includes('/base/') && archive.has(name)).length,
+      ];
+    };
+    assert.equal(await run(0), [false, 0, 1]);
+    world.skewsMs.set(host.id, 2 * DAY_MS);
+    assert.equal([await run(2500), await run(0), await run(2500, 5000)].join(' '), 'true,1,1 false,1,1 false,0,2');
+    world.skewsMs.set(host.id, 4 * DAY_MS);
+    assert.equal(await run(2500), [true, 1, 2]);
+    settings.machine = machineUrl('sum-machine.js?kind=store&factor=2');
+    assert.equal(await run(0), [false, 0, 3]);
+  },
+  { machine: machineUrl('sum-machine.js?kind=store&factor=1') },
+);
+
+scripted(
+  'during a change of members, the writer reports a lag exactly if it has one',
+  async (scene) => {
+    const { archive, operator } = scene;
+    const hosts = await scene.start();
+    await operator.until('node 1 writes', () => archive.writer()?.host === hosts[0]);
+    const [writer, { coordinator }] = [await archive.secured(), nodeOf(hosts[0])];
+    const lagMs = (): number => nodeOf(writer).status().archive?.lagMs as number;
+    Object.defineProperty(coordinator.peers?.members, 'isChanging', { value: true });
+    await scene.write(2);
+    await scene.sleep(10_000);
+    assert.ok(lagMs() < 3500, `${lagMs()}`);
+    const process = writer.process as Process;
+    const key = KEYS.find((one) => nodeOf(writer).shardOf(one) === 1) as string;
+    // The worker of shard 1 stands still from its next write to the disk on.
+    process.beforeWrite = () => {
+      const worker = operator.around.world.current;
+      if (worker.shards > 0) process.blockedUntil ??= (thread, now) => (thread === worker ? now + 100 : 0);
+    };
+    await hosts[1].execute(() => kv(nodeOf(hosts[1])).put(key, '1', { timeout: 20_000 }));
+    await scene.sleep(6000);
+    assert.ok(lagMs() > 6000, `${lagMs()}`);
+    [process.beforeWrite, process.blockedUntil] = [undefined, undefined];
+    await archive.secured();
+  },
+  { workers: 2 },
+);
 
 scripted(
   'nodes without directories are archived too',
