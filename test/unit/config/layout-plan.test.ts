@@ -110,6 +110,18 @@ test('additional logs that do not fit are refused with the count that does', () 
   assert.is(refusal(4, withBudget(512)), undefined);
 });
 
+test('what may be on disk does not keep a node from adding workers or shards', () => {
+  const stored = { shards: 4, logs: 1, stateBytes: 5000 * MIB };
+  for (const change of [
+    { workers: 2, shards: 4 },
+    { workers: 1, shards: 1024 },
+  ]) {
+    const refusal = (mib: number) =>
+      planLayout({ ...KV_NODE, ...change, coldBytesMax: mib * MIB }, stored, withBudget(1024)).refusal?.code;
+    assert.equal([0, 1000, 7000].map(refusal), ['ERR_SYNOD_CONFIG', 'ERR_SYNOD_CONFIG', undefined]);
+  }
+});
+
 test('additional logs may take the space of the rewind files', () => {
   const refusal = (rewindBytes: number) =>
     planLayout({ ...KV_NODE, workers: 8 }, { shards: 1, logs: 1, rewindBytes }, withVolume(1000, 500)).refusal?.code;
