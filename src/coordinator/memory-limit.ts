@@ -6,7 +6,8 @@
  * A member whose buffers or address space leave less than its limit also announces that room, at every check. The room
  * is soon forgotten, so that a member that died of its shortage does not stop the others.
  *
- * Members also announce what they can keep on disk. What is cold here beyond the room of the smallest counts as used memory.
+ * Members also announce what they can keep on disk. What is cold here counts as used memory if it exceeds the disk of a
+ * member with `coldBytesMax`, or the spare memory of one without.
  */
 import { roomForState } from '../platform/address-space.ts';
 import { BY_ADDRESS_SPACE, type MemoryGauge } from '../rings/memory-gauge.ts';
@@ -146,10 +147,15 @@ export class MemoryLimit {
     return this.#coldLimits.get(id) !== before;
   }
 
-  /** Returns what a node can hold beyond the common `limit`. Without the setting, that is the rest of its own memory. */
-  #coldLimitOf(nodeId: number, limit: number): number {
-    const own = this.#limits.get(nodeId) ?? 0;
-    return this.#coldLimits.get(nodeId) ?? (own === 0 ? Number.POSITIVE_INFINITY : Math.max(0, own - limit));
+  /** Finds what the members can hold beyond the common `limit`: on disk, or without the setting in the rest of their memory. */
+  #adoptColdLimits(limit: number): void {
+    let [diskBytes, spareBytes] = [this.#coldLimits.get(this.#ports.id) ?? 0, Number.POSITIVE_INFINITY];
+    for (const id of this.#ports.others()) {
+      const [onDisk, inMemory = 0] = [this.#coldLimits.get(id), this.#limits.get(id)];
+      if (onDisk !== undefined) diskBytes = Math.min(diskBytes, onDisk);
+      else if (inMemory > 0) spareBytes = Math.min(spareBytes, Math.max(0, inMemory - limit));
+    }
+    this.#gauge.setColdLimit(diskBytes, spareBytes);
   }
 
   /** Warns that commands are rejected, unless that is known. */
@@ -184,7 +190,6 @@ export class MemoryLimit {
       if (theirs > 0 && (limit === 0 || theirs < limit)) [limit, limiter] = [theirs, id];
     }
     this.#gauge.setLimit(limit, limiter);
-    const others = this.#ports.others().map((id) => this.#coldLimitOf(id, limit));
-    this.#gauge.setColdLimit(Math.min(this.#coldLimits.get(this.#ports.id) ?? 0, ...others));
+    this.#adoptColdLimits(limit);
   }
 }

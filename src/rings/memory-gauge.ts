@@ -18,6 +18,8 @@ import {
   CLIENT_MEMORY_LIMITER_WORD,
   CLIENT_MEMORY_SHARD_WORD,
   CLIENT_MEMORY_USED_WORD,
+  CLIENT_SPARE_WORD,
+  CLIENT_UNLOADED_WORD,
 } from './layout.ts';
 
 /** The gauge counts in units of this size, so that a figure fits one word and most commands do not change it. */
@@ -52,6 +54,8 @@ const FULL_SHARE = 33 / 32;
 export const ID_RESERVE_SHARE = 1 / 64;
 /** A measurement of the resident memory is used for this long. */
 const RESIDENT_MS = 5;
+/** The most units that are still a small integer. */
+const UNITS_MAX = 2 ** 30 - 1;
 
 let resident = 0;
 let residentAtMs = Number.NEGATIVE_INFINITY;
@@ -124,12 +128,14 @@ export class MemoryGauge {
     return this.#bytes(CLIENT_COLD_USED_WORD);
   }
 
-  /** The most that every member can keep beyond `limitBytes`. The cold bytes above it count as used memory. */
+  /** The least that a member with `coldBytesMax` can keep on disk. The cold bytes above it count as used memory. */
   get coldLimitBytes(): number {
     return this.#bytes(CLIENT_COLD_LIMIT_WORD);
   }
 
-  setColdLimit(bytes: number): void {
+  /** `spareBytes` is the least memory that a member without `coldBytesMax` has beyond `limitBytes`. */
+  setColdLimit(bytes: number, spareBytes = Number.POSITIVE_INFINITY): void {
+    Atomics.store(this.#words, CLIENT_SPARE_WORD, Math.min(UNITS_MAX, Math.ceil(spareBytes / GAUGE_UNIT_BYTES)));
     Atomics.store(this.#words, CLIENT_COLD_LIMIT_WORD, Math.ceil(bytes / GAUGE_UNIT_BYTES));
   }
 
@@ -138,9 +144,22 @@ export class MemoryGauge {
     this.#contribute(CLIENT_COLD_USED_WORD, shares, share, units);
   }
 
+  /** Sets the memory that a worker's cold records would take, as in `setShare`. Its file also holds loaded records. */
+  setUnloaded(shares: Int32Array, share: number, units: number): void {
+    this.#contribute(CLIENT_UNLOADED_WORD, shares, share, units);
+  }
+
+  /** True if cold records count as used memory, because some member lacks `coldBytesMax`. */
+  get exceedsSpare(): boolean {
+    return this.#words[CLIENT_UNLOADED_WORD] > this.#words[CLIENT_SPARE_WORD];
+  }
+
   /** Some member has to keep this much of what is cold here in its memory. */
   #excessUnits(): number {
-    return Math.max(0, this.#words[CLIENT_COLD_USED_WORD] - this.#words[CLIENT_COLD_LIMIT_WORD]);
+    const words = this.#words;
+    const cold = words[CLIENT_COLD_USED_WORD];
+    if (cold === 0) return 0;
+    return Math.max(0, cold - words[CLIENT_COLD_LIMIT_WORD], words[CLIENT_UNLOADED_WORD] - words[CLIENT_SPARE_WORD]);
   }
 
   /** The most that the state may use, or 0 if there is no limit. */

@@ -46,13 +46,18 @@ function describeUse(gauge: MemoryGauge): string {
   return [use, ...(bufferBytes > 0 ? [buffers] : []), ...(gauge.coldBytes > 0 ? [describeCold(gauge)] : [])].join(' ');
 }
 
-function describeCold({ coldBytes, coldLimitBytes }: MemoryGauge): string {
+const describeCold = (gauge: MemoryGauge): string =>
+  gauge.exceedsSpare
+    ? 'That includes what is on disk here, because some member lacks coldBytesMax.'
+    : describeDisk(gauge);
+
+function describeDisk({ coldBytes, coldLimitBytes }: MemoryGauge): string {
   return `${formatBytes(coldBytes)} are on disk here, and coldBytesMax or the disk of the smallest member allows ${formatBytes(coldLimitBytes)}.`;
 }
 
 /** Words the warning for a state whose cold part nears its limit. */
 export const describeNearCold = (gauge: MemoryGauge): string =>
-  `The state nears the limit of its cold part: ${describeCold(gauge)} Beyond that, memory fills, and commands that may grow ` +
+  `The state nears the limit of its cold part: ${describeDisk(gauge)} Beyond that, memory fills, and commands that may grow ` +
   'the state are rejected. Delete data, or raise coldBytesMax and free disk space on every member.';
 
 /** Words the warning for a state that nears `capacityBytes`, which is below the gauge's limit if a shard sets it. */

@@ -40,6 +40,9 @@ const STEPS_MAX = 256;
 /** A pass that was in vain, as on a full disk, is repeated after this long. One that tidies waits for several of those. */
 const RETRY_MS = 10_000;
 const RETRIES_PER_TIDYING = 6;
+/** On average, a block is rounded up by this factor, and takes this many more bytes for its alignment and its slot. */
+const BLOCK_FACTOR = 9 / 8;
+const BLOCK_EXTRA_BYTES = 24;
 
 export class Pager implements Paging<KvHashTable> {
   hasCold = false;
@@ -76,6 +79,16 @@ export class Pager implements Paging<KvHashTable> {
     const sweep = new StoreSweep(store, this.file, this.call, window);
     store.keys.cold = sweep.cold;
     this.#sweeps = [...this.#sweeps.filter(({ cold }) => !cold.isClosed), sweep];
+  }
+
+  /** About the memory that the cold records would take. */
+  get unloadedBytes(): number {
+    let bytes = 0;
+    for (let i = 0; this.hasCold && i < this.#sweeps.length; i++) {
+      const { cold } = this.#sweeps[i];
+      if (!cold.isClosed) bytes += BLOCK_FACTOR * cold.bytes + BLOCK_EXTRA_BYTES * cold.count;
+    }
+    return bytes;
   }
 
   nowMs(): number {

@@ -12,6 +12,7 @@ import {
   STATUS_COLD_READ_US_WORD,
   STATUS_COLD_READS_WORD,
   STATUS_COLD_SHARE_WORD,
+  STATUS_UNLOADED_SHARE_WORD,
 } from '../../rings/layout.ts';
 import { GAUGE_UNIT_BYTES, MemoryGauge } from '../../rings/memory-gauge.ts';
 import type { WorkerData } from './protocol.ts';
@@ -110,6 +111,8 @@ export class WorkerPaging {
   #report(): void {
     const { usedBytes, reads, readMs, isFull } = this.pager.file;
     this.#gauge.setCold(this.#words, STATUS_COLD_SHARE_WORD, Math.ceil(usedBytes / GAUGE_UNIT_BYTES));
+    const unloaded = Math.ceil(this.pager.unloadedBytes / GAUGE_UNIT_BYTES);
+    this.#gauge.setUnloaded(this.#words, STATUS_UNLOADED_SHARE_WORD, unloaded);
     this.#words[STATUS_COLD_FULL_WORD] = Number(isFull);
     storeNumber(this.#words, STATUS_COLD_READS_WORD, reads);
     storeNumber(this.#words, STATUS_COLD_READ_US_WORD, Math.floor(1000 * readMs));

@@ -112,11 +112,9 @@ test("a member's buffers lower the limit of the others, for as long as it says s
 });
 
 test('what is cold beyond the room of the smallest member counts as used, and both limits cause a warning', () => {
-  const { members, nodes } = cluster([100, 1000], [100, 500], 300);
+  const { nodes } = cluster([100, 1000], [100, 500]);
   const [{ gauge, limit, warnings }] = nodes;
-  for (const other of nodes.slice(1)) other.limit.announce(1);
-  assert.is(gauge.coldLimitBytes / UNIT, 200, 'a member without the setting has the rest of its memory');
-  members.pop();
+  nodes[1].limit.announce(1);
   const shares = new Int32Array(1);
   gauge.setCold(shares, 0, 450);
   limit.check();
@@ -124,6 +122,25 @@ test('what is cold beyond the room of the smallest member counts as used, and bo
   assert.match(warnings[0], 'raise coldBytesMax');
   gauge.setCold(shares, 0, 600);
   assert.equal([gauge.usedBytes / UNIT, gauge.isFull], [100, true]);
+});
+
+test('a member without the setting limits the records that are only on disk, and not the file with its copies', () => {
+  const { members, nodes } = cluster([100, 1000], 110);
+  const [{ gauge, limit, warnings }] = nodes;
+  nodes[1].limit.announce(1);
+  const shares = new Int32Array(3);
+  gauge.setShare(shares, 0, 65);
+  gauge.setCold(shares, 1, 90);
+  gauge.setUnloaded(shares, 2, 20);
+  limit.check();
+  assert.equal([gauge.usedBytes / UNIT, gauge.isFull, warnings], [75, false, []]);
+  gauge.setUnloaded(shares, 2, 45);
+  limit.check();
+  assert.ok(gauge.isFull);
+  assert.match(warnings[0], 'some member lacks coldBytesMax');
+  members.pop();
+  limit.check();
+  assert.is(gauge.usedBytes / UNIT, 65);
 });
 
 test.run();
