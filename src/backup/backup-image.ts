@@ -1,6 +1,7 @@
 /** Encodes a shard's state for a backup: as a plain snapshot, without the parts that hold deleted values. */
 import { setImmediate as turn } from 'node:timers/promises';
-import { release } from '../base/release.ts';
+import { returnBuffer } from '../base/buffer-pool.ts';
+import { GrowingBytes } from '../base/growing-bytes.ts';
 import type { Slot } from '../base/types.ts';
 import { encodeImage } from '../capture/snapshot-file.ts';
 import { type Crc, readSnapshot, type SnapshotName, snapshotBytes } from '../storage/snapshot/format.ts';
@@ -25,18 +26,17 @@ export async function* encodeParts(
   crc: Crc,
   chunks: Iterable<Uint8Array>,
 ): AsyncGenerator<Uint8Array> {
-  // The blocks gather in one buffer, so that a part is the only garbage.
-  const gathered = Buffer.allocUnsafe(PART_BYTES);
+  // The blocks gather in a borrowed buffer, so that a part is the only garbage.
+  const gathered = new GrowingBytes(PART_BYTES, true);
   const parts: Uint8Array[] = [];
-  let bytes = 0;
   const cut = (): void => {
-    parts.push(Buffer.from(gathered.subarray(0, bytes)));
-    bytes = 0;
+    const bytes = gathered.take();
+    parts.push(Buffer.from(bytes));
+    returnBuffer(bytes);
   };
   const append = (block: Uint8Array): void => {
-    if (bytes + block.length > PART_BYTES) cut();
-    gathered.set(block, bytes);
-    bytes += block.length;
+    if (gathered.length + block.length > PART_BYTES) cut();
+    gathered.add(block);
   };
   for (const _step of encodeImage(name, crc, chunks, append)) {
     if (parts.length === 0) continue;
@@ -44,7 +44,6 @@ export async function* encodeParts(
     await turn();
   }
   cut();
-  release(gathered);
   yield* parts;
 }
 
