@@ -53,6 +53,13 @@ export const PAGING_MUTATIONS: readonly Mutation[] = [
   ),
   m(SWEEP, '!this.#isHeld() && ', '', "paging: a repeated command's records leave again", CALLS),
   m('machine/hosting/request-records', ' && isFirst && ', ' && ', 'paging: a repeated request is a late copy', CALLS),
+  m(
+    'machine/hosting/sidecar',
+    '|| !this.#preload(command))',
+    '|| (this.#unpacking = undefined) || !this.#preload(command))',
+    'paging: a repeated command of the store unpacks a restore again',
+    CALLS,
+  ),
   m('machine/kv/image', '!this.#isPaused)', 'true)', 'paging: a paused snapshot loses records', CALLS),
   m(SWEEP, 'store.arena.discardEmptyPages();', '', 'paging: free pages stay', PAGER),
   m(

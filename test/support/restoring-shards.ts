@@ -19,7 +19,7 @@ import {
   STEP_SWITCH,
   WITH_JOBS,
 } from '../../src/wire/kv/restore-format.ts';
-import { START_MS } from './applied-machine.ts';
+import { AppliedMachine, START_MS } from './applied-machine.ts';
 import { MemoryScratch } from './memory-scratch.ts';
 import { MessageShard } from './message-shards.ts';
 import { copyChunks, finish } from './shard-set.ts';
@@ -31,6 +31,17 @@ const IDENTITY = { kind: 'partitioned' } as const;
 const ROUNDS_MAX = 2000;
 
 export const recordsOf = (shard: MessageShard) => (shard.machine.store as KvMachine).records;
+
+/** Gives the shards that `create` makes this slice and pager, or none. */
+export function withDisk<Result>(disk: ReturnType<typeof AppliedMachine.defaults>, create: () => Result): Result {
+  const { defaults } = AppliedMachine;
+  AppliedMachine.defaults = () => disk;
+  try {
+    return create();
+  } finally {
+    AppliedMachine.defaults = defaults;
+  }
+}
 
 export class RestoringShards {
   shards: MessageShard[];

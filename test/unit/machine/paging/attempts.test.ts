@@ -4,13 +4,17 @@ import * as assert from 'uvu/assert';
 import { LATEST_LEVEL, rulesOf } from '../../../../src/base/rules.ts';
 import { combineMachines, defineMachine } from '../../../../src/index.ts';
 import type { StoreState } from '../../../../src/machine/definition/store-state.ts';
+import { SWEPT_PER_STEP } from '../../../../src/machine/kv/dropped-partitions.ts';
 import { ScratchFailure } from '../../../../src/machine/paging/run-file.ts';
+import { item } from '../../../../src/wire/kv/encode.ts';
 import { encodeOperation } from '../../../../src/wire/kv/message-commands.ts';
 import { OP_DROP } from '../../../../src/wire/kv/partition-format.ts';
 import { encodeRequest, REQUEST_REPLY_HEADER_BYTES } from '../../../../src/wire/kv/request.ts';
 import { RequestNumbers } from '../../../../src/wire/kv/request-numbers.ts';
+import { ENTRY_VALUE } from '../../../../src/wire/kv/restore-format.ts';
 import { KV_OK } from '../../../../src/wire/kv/single-key.ts';
 import { AppliedMachine } from '../../../support/applied-machine.ts';
+import { RestoringShards, withDisk } from '../../../support/restoring-shards.ts';
 import { slowDisk } from '../../../support/test-pager.ts';
 
 const test = suite('machine/paging/attempts');
@@ -74,6 +78,21 @@ test('a repeated request is no late copy of itself', () => {
   assert.ok(pauses.length > 0);
   assert.is(reply[0], KV_OK);
   assert.is(shard.protocol.decodeReply(reply.subarray(REQUEST_REPLY_HEADER_BYTES)), VALUES);
+});
+
+test('a repeated command of the store completes a restore only once', () => {
+  const keyOf = (n: number): Uint8Array => Buffer.from(`{a}{k}v${n}`);
+  const entries = Array.from({ length: 2 * SWEPT_PER_STEP + 99 }, (_, n) => {
+    return { kind: ENTRY_VALUE, timeMs: 0, key: keyOf(n), value: Buffer.from('1') };
+  });
+  const revisions = [undefined, slowDisk()].map((disk) => {
+    const cluster = withDisk(disk ?? [], () => new RestoringShards(machine as never, 1));
+    cluster.of(KEY).onPause = () => disk?.[1].drain();
+    cluster.restore('{a}', entries);
+    cluster.write(KEY, ...[1, 2, 3].map((n) => item.get(keyOf(n))));
+    return cluster.of(KEY).revision;
+  });
+  assert.is(revisions[1], revisions[0]);
 });
 
 test('a snapshot pauses for the disk, and has the same chunks although the state changes meanwhile', () => {
