@@ -35,7 +35,10 @@ export const HASH_RANGE = 2 ** 32;
 export function groupOfKey(key: string, shards: number): GroupId {
   // One shard needs no hash, unless the key may be invalid. A UTF-16 unit takes at most three bytes.
   if (shards === 1 && typeof key === 'string' && key.length > 0 && 3 * key.length <= KEY_BYTES_MAX) return 0;
-  const hash = hashOfKey(key) >>> 0;
+  return groupOfHash(hashOfKey(key) >>> 0, shards);
+}
+
+function groupOfHash(hash: number, shards: number): GroupId {
   // Unless V8 knows that all three numbers have 32 bits, it takes a floating-point remainder, which is far slower.
   return shards === HASH_RANGE ? hash : (hash % (shards >>> 0)) >>> 0;
 }
@@ -164,7 +167,21 @@ export function refuseLoneSurrogate(key: string): void {
   );
 }
 
+/** Returns the routing hash of a valid ASCII key without braces, or else 0. One pass then replaces all checks of the key. */
+function hashOfPlainKey(key: string): number {
+  if (typeof key !== 'string' || key.length === 0 || key.length > KEY_BYTES_MAX) return 0;
+  let hash = FNV_OFFSET | 0;
+  for (let i = 0; i < key.length; i++) {
+    const code = key.charCodeAt(i);
+    if (code >= OPENING_BRACE) return 0;
+    hash = Math.imul(hash ^ code, FNV_PRIME);
+  }
+  return finalize(hash);
+}
+
 export function shardOf(key: string, { shards, byTag }: Routing): number {
+  const hash = shards === 1 ? 0 : hashOfPlainKey(key);
+  if (hash !== 0) return groupOfHash(hash >>> 0, shards);
   refuseLoneSurrogate(key);
   return groupOfKey(byTag && typeof key === 'string' ? tagOf(key) : key, shards);
 }

@@ -86,4 +86,15 @@ test('with routing by tag, the text in the first braces selects the shard', () =
   assert.throws(() => shardOf(5 as unknown as string, { shards: 4, byTag: true }), /Invalid key/);
 });
 
+test('shardOf hashes and refuses plain keys like all others', () => {
+  const characters = Array.from({ length: 0x100 }, (_, code) => String.fromCharCode(code));
+  for (const shards of [1, 2, 7, WHOLE]) {
+    const routing = { shards, byTag: true };
+    for (const key of ['x'.repeat(KEY_BYTES_MAX), ...characters, ...characters.map((one) => `a${one}b`)])
+      assert.is(shardOf(key, routing), reference(key) % shards);
+    for (const key of ['', 'x'.repeat(KEY_BYTES_MAX + 1), 'a\ud800', undefined, ['a']])
+      assert.throws(() => shardOf(key as string, routing), /Invalid key/);
+  }
+});
+
 test.run();
