@@ -173,19 +173,20 @@ export class ReplyStore {
     const old = this.bytes;
     const oldWords = this.words;
     const bytes = new Uint8Array(old.length * 2);
+    const words = new Int32Array(bytes.buffer);
     let from = this.#head;
     let to = 0;
     for (let n = this.#numbers[OLDEST]; n < this.#numbers[NEXT]; n++) {
       if (from === old.length || oldWords[from >> 2] === 0) from = 0;
       if (n === this.#numbers[CURSOR_NUMBER]) this.#cursor = to;
       const size = align(oldWords[(from >> 2) + REPLY_SIZE_WORD], RECORD_ALIGNMENT);
-      for (let i = 0; i < size; i++) bytes[to + i] = old[from + i];
+      copyWords(oldWords, from >> 2, words, to >> 2, size >> 2);
       from += size;
       to += size;
     }
     if (this.#numbers[CURSOR_NUMBER] >= this.#numbers[NEXT]) this.#cursor = to;
     this.bytes = bytes;
-    this.words = new Int32Array(bytes.buffer);
+    this.words = words;
     this.#head = 0;
     this.#tail = to;
     this.#used = to;

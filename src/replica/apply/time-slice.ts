@@ -47,7 +47,7 @@ export class TimeSlice {
   isLagging = false;
   /** The number of the worker's groups. */
   groups = 1;
-  /** The number of calls of the machine that may share one `charge`. */
+  /** The number of calls of the machine that may share one `charge`. It is a power of two. */
   stride = 1;
   /** The time for which this worker has run its machines since it started, and the part of that for timers. */
   readonly usedMs = new Float64Array(2);
