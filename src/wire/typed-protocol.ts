@@ -145,9 +145,12 @@ export class TypedReceiver extends PromiseReceiver<unknown> {
  * only for other codecs, and for JSON that is invalid or begins with a byte order mark.
  */
 export function decodeAt(codec: Codec<unknown>, bytes: Uint8Array, from: number, to: number): unknown {
+  const small = codec.decode === json.decode ? readSmallJson(bytes, from, to) : undefined;
+  return small === undefined ? decodeOther(codec, bytes, from, to) : small;
+}
+
+function decodeOther(codec: Codec<unknown>, bytes: Uint8Array, from: number, to: number): unknown {
   if (codec.decode === json.decode) {
-    const small = readSmallJson(bytes, from, to);
-    if (small !== undefined) return small;
     try {
       return JSON.parse(readUtf8(bytes, from, to));
     } catch {

@@ -113,8 +113,10 @@ export class TimerChanges {
 
   /** Stores the changes. Returns their checksum, which is 0 if there are none. */
   commit(timers: TimerWriter, call: HostedCommand): number {
-    const changes = this.#changes;
-    if (changes === undefined) return 0;
+    return this.#changes === undefined ? 0 : this.#store(this.#changes, timers, call);
+  }
+
+  #store(changes: PendingChange[], timers: TimerWriter, call: HostedCommand): number {
     // The sort is stable, so the changes of one timer keep their order.
     if (call.rules >= UNORDERED_DIGESTS_FROM && changes.length > 1)
       changes.sort((one, other) => compareNames(one.name, other.name));

@@ -94,8 +94,10 @@ export class OwnPromises {
   }
 
   end(): void {
-    const mistakes = this.#mistakes;
-    if (mistakes === undefined) return;
+    if (this.#mistakes !== undefined) this.#report(this.#mistakes);
+  }
+
+  #report(mistakes: readonly TypeError[]): void {
     this.#mistakes = undefined;
     if (!this.#isEnforced) for (const mistake of mistakes) this.#warn(mistake);
   }

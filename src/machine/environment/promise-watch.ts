@@ -85,6 +85,10 @@ export function beginPromiseWatch(promises: OwnPromises, ownsThread: boolean, ru
   promises.begin(rules);
   countsRejections = rules < OWN_PROMISES_FROM;
   notesChains = countsRejections && rules >= UNHANDLED_REJECTIONS_FROM;
+  if (notesChains || removeHook === undefined) installHooks(ownsThread);
+}
+
+function installHooks(ownsThread: boolean): void {
   if (notesChains) restoreForwarders ??= followForwarders(currentChains);
   if (removeHook !== undefined) return;
   removeHook = promiseHooks.onInit(note) as () => void;
@@ -98,7 +102,10 @@ export function endPromiseWatch(): void {
   verdicts = undefined;
   own?.end();
   own = undefined;
-  if (keepsHook) return;
+  if (!keepsHook) removeHooks();
+}
+
+function removeHooks(): void {
   removeHook?.();
   restoreForwarders?.();
   removeHook = restoreForwarders = undefined;

@@ -97,7 +97,7 @@ export class TransactionReader {
       if (!this.next() || (isQuery && !isReadingKind(this.kind))) return false;
       if (this.kind === ITEM_SLICE && !isQuery) return false;
       if (this.kind === CHECK_GROUPS && command.rules < JOB_GROUPS_FROM) return false;
-      if ((this.#isCheck && !this.isGuard) !== i < this.checks) return false;
+      if ((this.#isCheck() && !this.isGuard) !== i < this.checks) return false;
     }
     return this.#next === this.#end;
   }
@@ -147,7 +147,7 @@ export class TransactionReader {
     return kind === ITEM_CLEAR || kind === CHECK_EMPTY || kind === ITEM_FIRST || kind === ITEM_LAST;
   }
 
-  get #isCheck(): boolean {
+  #isCheck(): boolean {
     return this.kind >= CHECK_REVISION && this.kind <= CHECK_GROUPS;
   }
 
@@ -158,7 +158,7 @@ export class TransactionReader {
     if (kind === ITEM_TAKE && (operand < 0 || ttl <= 0)) return false;
     const isOld = (kind >= ITEM_PUT && kind <= ITEM_TAKE) || (kind >= CHECK_REVISION && kind <= CHECK_EQUALS);
     if (!this.#hasVersion3) return isOld && !hasFlags && ttl >= TTL_KEPT;
-    if (this.#isCheck) return true;
+    if (this.#isCheck()) return true;
     if (hasFlags || kind === UNUSED_KIND) return false;
     if (kind === ITEM_APPEND) return this.keyLength + SEQUENCE_BYTES <= KEY_BYTES_MAX;
     if (kind === ITEM_STAMP) return isCount(operand, this.valueLength - SEQUENCE_BYTES) && ttl === 0;

@@ -155,7 +155,7 @@ export class Inbox {
       cursor.atMs = message.atMs;
       count += 1;
       let effects = this.#receive(message, source, cursor);
-      for (; this.#isInterrupted; effects = this.#receive(message, source, cursor)) yield;
+      for (; this.#isInterrupted(); effects = this.#receive(message, source, cursor)) yield;
       digest = Math.imul(digest ^ count, 0x9e3779b1) ^ effects;
       yield;
     }
@@ -184,7 +184,7 @@ export class Inbox {
       let effects =
         this.#turnAway(message, turn.source, position, turn.depth) ??
         this.#runDeferred(message, turn.source, position, turn.depth, admission);
-      for (; this.#isInterrupted; effects = this.#runDeferred(message, turn.source, position, turn.depth, admission))
+      for (; this.#isInterrupted(); effects = this.#runDeferred(message, turn.source, position, turn.depth, admission))
         yield;
       digest = Math.imul(digest ^ count, 0x9e3779b1) ^ effects;
       yield;
@@ -200,7 +200,7 @@ export class Inbox {
     admission: SendPermit,
   ): number {
     const code = this.#attempt(message);
-    if (this.#isInterrupted) return 0;
+    if (this.#isInterrupted()) return 0;
     if (code === undefined) return this.#finish(message, source, position, depth, admission);
     return this.#refuse(message, source, position, depth, code);
   }
@@ -260,7 +260,7 @@ export class Inbox {
     if (kind === MESSAGE_FAILURE) return this.#keep(message, source, position, reasonOfFailure(message));
     if (this.#deferred.holdsPairOf(source, message)) return this.#defer(message, source, position);
     const code = this.#attempt(message);
-    if (this.#isInterrupted) return 0;
+    if (this.#isInterrupted()) return 0;
     if (code !== undefined) return this.#refuse(message, source, position, depth, code);
     if (staged.count === 0 || this.#call.rules < DEFERRED_MESSAGES_FROM) return recipient.commit(this.#call);
     const { next } = this.#deferred;
@@ -270,7 +270,7 @@ export class Inbox {
   }
 
   /** True if the last attempt has waited too long for the disk. It has had no effect, and is repeated in the next step. */
-  get #isInterrupted(): boolean {
+  #isInterrupted(): boolean {
     return this.#parts.store.port.direct.pager?.call.isInterrupted === true;
   }
 

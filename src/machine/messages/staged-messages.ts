@@ -168,8 +168,10 @@ export class StagedMessages {
 
   /** Moves the messages to the outbox, and returns their checksum, which is 0 if there are none. */
   commit(call: Pick<HostedCommand, 'calendarMs'>): number {
-    if (this.#count === 0) return 0;
-    const calendarMs = call.calendarMs ?? 0;
+    return this.#count === 0 ? 0 : this.#append(call.calendarMs ?? 0);
+  }
+
+  #append(calendarMs: number): number {
     const digest = mixReply(this.#count, words, 0, this.#end, 0);
     for (let i = 0, word = 0; i < this.#count; word += align(this.#sizes[i++], 4) >> 2)
       this.#outbox.append(this.#targets[i], words, word, this.#sizes[i], calendarMs);
