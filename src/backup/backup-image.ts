@@ -1,7 +1,6 @@
 /** Encodes a shard's state for a backup: as a plain snapshot, without the parts that hold deleted values. */
 import { setImmediate as turn } from 'node:timers/promises';
-import { returnBuffer } from '../base/buffer-pool.ts';
-import { GrowingBytes } from '../base/growing-bytes.ts';
+import { release } from '../base/release.ts';
 import type { Slot } from '../base/types.ts';
 import { encodeImage } from '../capture/snapshot-file.ts';
 import { type Crc, readSnapshot, type SnapshotName, snapshotBytes } from '../storage/snapshot/format.ts';
@@ -26,17 +25,24 @@ export async function* encodeParts(
   crc: Crc,
   chunks: Iterable<Uint8Array>,
 ): AsyncGenerator<Uint8Array> {
-  // The blocks gather in a borrowed buffer, so that a part is the only garbage.
-  const gathered = new GrowingBytes(PART_BYTES, true);
+  // The blocks gather in one buffer, so that a part is the only garbage. It grows, because a shard may be small.
+  let gathered = Buffer.alloc(0);
   const parts: Uint8Array[] = [];
+  let bytes = 0;
   const cut = (): void => {
-    const bytes = gathered.take();
-    parts.push(Buffer.from(bytes));
-    returnBuffer(bytes);
+    parts.push(Buffer.from(gathered.subarray(0, bytes)));
+    bytes = 0;
   };
   const append = (block: Uint8Array): void => {
-    if (gathered.length + block.length > PART_BYTES) cut();
-    gathered.add(block);
+    if (bytes + block.length > PART_BYTES) cut();
+    if (bytes + block.length > gathered.length) {
+      const smaller = gathered;
+      gathered = Buffer.allocUnsafe(Math.min(PART_BYTES, 2 * (bytes + block.length)));
+      smaller.copy(gathered, 0, 0, bytes);
+      release(smaller);
+    }
+    gathered.set(block, bytes);
+    bytes += block.length;
   };
   for (const _step of encodeImage(name, crc, chunks, append)) {
     if (parts.length === 0) continue;
@@ -44,6 +50,7 @@ export async function* encodeParts(
     await turn();
   }
   cut();
+  release(gathered);
   yield* parts;
 }
 
