@@ -128,10 +128,10 @@ export function frontOf(head: RunHead | LogHead | PartHead, dataBytes: number): 
   return front;
 }
 
-/** The output has room for incompressible bytes, because several chunks would be copied once more. */
+/** The output is one chunk, with room for incompressible bytes. Several would be joined, and left as garbage. */
 export function compress(object: Uint8Array): Promise<Uint8Array> {
   const chunkSize = object.length + (object.length >> 8) + FRAME_BYTES;
-  return promisify(zstdCompress)(object, { chunkSize, params: PARAMETERS });
+  return promisify(zstdCompress)(object, { chunkSize, flush: constants.ZSTD_e_end, params: PARAMETERS });
 }
 
 /** Frees the buffers of `data`. As garbage, they would cause a full collection every few seconds. */

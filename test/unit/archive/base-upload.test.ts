@@ -1,8 +1,9 @@
 /** The parts of a base share one buffer, so each must be stored with its own name and bytes. */
+import { randomBytes } from 'node:crypto';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { uploadBase } from '../../../src/archive/base-upload.ts';
-import { decodePart, OBJECT_BYTES, runAfter } from '../../../src/archive/format.ts';
+import { compress, decodePart, OBJECT_BYTES, runAfter } from '../../../src/archive/format.ts';
 import type { ArchiveSource } from '../../../src/archive/source.ts';
 
 const test = suite('archive: the upload of a base');
@@ -28,6 +29,16 @@ test('chunks of any size are cut into full parts, which together hold the backup
   const [whole, expected] = [Buffer.concat(parts as Buffer[]), Buffer.concat(chunks)];
   const at = whole.indexOf('chunk 1');
   assert.equal([name.parts, whole.subarray(at, at + expected.length).equals(expected)], [3, true]);
+});
+
+test("a compressed part is the compressor's own buffer, so releasing it leaves no garbage", async () => {
+  const object = randomBytes(OBJECT_BYTES);
+  const outputs = [await compress(object), await compress(object.subarray(0, 1 << 20).fill(1))];
+  // A result that was joined from several chunks would have a buffer of exactly its length.
+  assert.equal(
+    outputs.map(({ buffer }, i) => buffer.byteLength > [OBJECT_BYTES + (OBJECT_BYTES >> 8), 1 << 20][i]),
+    [true, true],
+  );
 });
 
 test.run();
