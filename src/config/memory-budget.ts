@@ -13,6 +13,8 @@ const MIB = 2 ** 20;
 const PROCESS_BYTES = 96 * MIB;
 /** A machine other than kv is loaded in every thread, and the network gets a thread of its own. */
 const MACHINE_BYTES = 32 * MIB;
+/** The archive's writer holds a part of a base and a log object, each plain and compressed. Any member may become it. */
+const ARCHIVE_BYTES = 32 * MIB;
 /** A worker's heap, code and rings. */
 const WORKER_BYTES = 64 * MIB;
 /** What a replica of a shard takes even while it is empty and idle. */
@@ -67,7 +69,7 @@ export function budgetBytes(setting: Setting, constrained = process.constrainedM
 }
 
 export function planMemory(
-  config: Pick<CommonConfig, 'memoryBytesMax' | 'durability' | 'shards' | 'machine'>,
+  config: Pick<CommonConfig, 'memoryBytesMax' | 'durability' | 'shards' | 'machine'> & { archive?: string | undefined },
   { replicas, workers, logs }: Hosted,
 ): MemoryPlan {
   const budget = budgetBytes(config.memoryBytesMax);
@@ -81,7 +83,7 @@ export function planMemory(
     };
   const chunkOfEachLog = replicas * logs * LOG_SEGMENT_BYTES;
   const logChunks = cachedChunks(budget, replicas * logs);
-  const base = baseBytes(config.machine);
+  const base = baseBytes(config.machine) + (config.archive === undefined ? 0 : ARCHIVE_BYTES);
   const fixed = base + logChunks * chunkOfEachLog + replicas * (workers * WORKER_BYTES + config.shards * SHARD_BYTES);
   const included = (replicas * Math.min(config.shards, SHARDS_INCLUDED) * BUFFER_BYTES) / 2;
   const allBuffers = replicas * config.shards * BUFFER_BYTES - included;

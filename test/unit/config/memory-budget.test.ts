@@ -45,6 +45,12 @@ test('buffers that cannot fit are reported with a budget that is enough', () => 
   assert.match(shortage(512, 16) ?? '', /of 512 MiB .*shards: 16, replicas: 3.* about 728 MiB.* more than 832 MiB/);
 });
 
+test("the buffers of an archive's writer come out of the state's share", () => {
+  const config = { memoryBytesMax: 1024 * MIB, durability: 'auto', shards: 4, machine: 'kv' } as const;
+  const less = planMemory(config, NODE).stateBytes - planMemory({ ...config, archive: '/backup' }, NODE).stateBytes;
+  assert.is(Math.round((1.2 * less) / MIB), 32);
+});
+
 test('0 turns the limit off', () => {
   assert.equal(plan(0), { budgetBytes: 0, stateBytes: 0, shardBytes: 0, logChunks: 4, heapBytes: 4096 * MIB });
 });
