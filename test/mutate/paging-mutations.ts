@@ -7,6 +7,8 @@ const SWEEP = 'machine/paging/store-sweep';
 const FILE = 'machine/paging/run-file';
 const ATTEMPTS = 'machine/paging/attempts';
 const INDEX = 'machine/kv/ordered-index';
+const PAGED = 'replica/apply/paged-calls';
+const BUDGET = ['unit/machine/paging/budget'];
 const PAGER = ['unit/machine/paging/pager'];
 const CALLS = ['unit/machine/paging/attempts'];
 
@@ -28,7 +30,7 @@ export const PAGING_MUTATIONS: readonly Mutation[] = [
     PAGER,
   ),
   m('machine/paging/pager', '!this.call.isRunning', 'true', 'paging: records leave during a call', PAGER),
-  m(LEAVES, '!this.#isViewing || this.#attempts', 'this.#attempts', 'paging: a command changes a viewed block', PAGER),
+  m(LEAVES, '!this.#isViewing || (', '(', 'paging: a command changes a viewed block', PAGER),
   m(LEAVES, 'this.window?.suspend()', 'false', 'paging: another thread misses a load', PAGER),
   m(SWEEP, 'store.beginPaging();', 'store.arena.fixFirstPage();', 'paging: a lookup misses cold records', PAGER),
   m(INDEX, 'hasMarks: this.hasMarks', 'hasMarks: false', 'paging: another thread takes a cold key for absent', PAGER),
@@ -61,6 +63,11 @@ export const PAGING_MUTATIONS: readonly Mutation[] = [
     CALLS,
   ),
   m('machine/kv/image', '!this.#isPaused)', 'true)', 'paging: a paused snapshot loses records', CALLS),
+  m(PAGED, 'this.#hasLoaded || ', '', 'paging: queries load faster than records leave', BUDGET),
+  m(PAGED, 'pager.call.hasRival(caller)', 'false', 'paging: all wide calls hold their records at once', BUDGET),
+  m(LEAVES, 'this.#attempts.forbid();', ';', 'paging: a scan is interrupted for ever', BUDGET),
+  m('machine/paging/pager', 'this.nowMs() >= ms[1]', 'false', 'paging: commands wait for a vain pass', BUDGET),
+  m(SWEEP, 'this.#file.isFull ? ', 'false ? ', 'paging: a full file keeps deleted records', BUDGET),
   m(SWEEP, 'store.arena.discardEmptyPages();', '', 'paging: free pages stay', PAGER),
   m(
     EVICTION,

@@ -92,17 +92,18 @@ export function rankOf(store: KvHashTable, key: Uint8Array): number {
 /** One step of a scan that its caller continues. It views cold records, so that it displaces nothing from the memory. */
 export class PassingScan implements Disposable {
   readonly #cold: ColdRecords | undefined;
-  readonly #end: number;
+  readonly #firstView: number;
 
   constructor(store: KvHashTable) {
     this.#cold = store.keys.cold;
-    this.#end = (this.#cold?.views ?? 0) + VIEWS_PER_STEP;
+    this.#firstView = this.#cold?.views ?? 0;
     this.#cold?.beginViews(Number.NEGATIVE_INFINITY, Number.POSITIVE_INFINITY, true);
   }
 
-  /** True if the step has read so many runs that it should end. */
+  /** True if the step has read so much that it should end. It needs two runs to be sure of passing a key. */
   get isLong(): boolean {
-    return this.#cold !== undefined && this.#cold.views > this.#end;
+    const views = (this.#cold?.views ?? 0) - this.#firstView;
+    return views > VIEWS_PER_STEP || (views > 2 && this.#cold?.isOverdue === true);
   }
 
   [Symbol.dispose](): void {

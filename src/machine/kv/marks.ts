@@ -37,6 +37,8 @@ export interface ColdRecords {
   readonly tableBytes: number;
   /** Counts the runs that have been viewed. */
   readonly views: number;
+  /** True if the running call has waited too long for the disk. */
+  readonly isOverdue: boolean;
   /** The result of `enter`. */
   readonly blocks: Int32Array;
   hasRun(leaf: number): boolean;
@@ -51,7 +53,8 @@ export interface ColdRecords {
   /**
    * Until `endViews`, the cursor may view cold records instead of loading them. A viewed block must not be changed, and is
    * valid only until the cursor leaves its leaf. Cold records may be left out unless their revision is in (after, upTo],
-   * and the cursor's rank is then meaningless. A scan that will not return soon passes `isPassing`.
+   * and the cursor's rank is then meaningless. A scan that will not return soon passes `isPassing`. It loads nothing,
+   * and is never interrupted.
    */
   beginViews(after?: number, upTo?: number, isPassing?: boolean): void;
   endViews(): void;

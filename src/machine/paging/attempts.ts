@@ -17,6 +17,8 @@ import type { RunFile } from './run-file.ts';
 const WAIT_FACTOR_MAX = 3;
 /** The hold of a call that has not been attempted for this long ends, because its caller may have left. */
 const HOLD_MS = 10_000;
+/** A repeated call loses its turn if it has not been attempted for this long. */
+const TURN_MS = 200;
 const HOLD_IDS = 2 ** 30;
 /** It is created once, because a handler that catches it may meet it thousands of times. */
 const INTERRUPTED = new Error('The call waits for the disk, and will run again.');
@@ -42,6 +44,8 @@ export class Attempts implements RunningCall {
   /** The time of the last attempt of each call that has a hold. */
   readonly #holds = new Map<number, number>();
   #lastHold = 0;
+  /** The hold of the call that was repeated last. */
+  #turn = 0;
 
   constructor(runs: RunFile, clock: Pick<ScratchFile, 'nowMs'>) {
     this.#runs = runs;
@@ -66,7 +70,9 @@ export class Attempts implements RunningCall {
     this.#caller = caller;
     this.#isAllowed = this.isInterrupted = false;
     this.#began[0] = this.#runs.readMs;
-    if (caller.hold !== 0) this.#began[1] = this.#clock.nowMs();
+    if (caller.hold === 0) return;
+    this.#began[1] = this.#clock.nowMs();
+    this.#turn = caller.hold;
   }
 
   /** Must follow each attempt, even one that throws. Returns true if the call must be repeated. */
@@ -89,6 +95,12 @@ export class Attempts implements RunningCall {
 
   isHeld(hold: number): boolean {
     return hold !== 0 && this.#holds.has(hold);
+  }
+
+  /** True if the caller has a call to repeat, and another one is being repeated. */
+  hasRival({ hold }: Caller): boolean {
+    if (hold === 0 || hold === this.#turn) return false;
+    return this.#clock.nowMs() - (this.#holds.get(this.#turn) ?? Number.NEGATIVE_INFINITY) < TURN_MS;
   }
 
   /** Ends the holds whose calls are no longer attempted. */
@@ -125,7 +137,7 @@ export class Attempts implements RunningCall {
   }
 
   pauseIfOverdue(): boolean {
-    return this.#caller !== undefined && this.#isOverdue() && this.pause();
+    return this.isOverdue && this.pause();
   }
 
   /**
@@ -134,13 +146,15 @@ export class Attempts implements RunningCall {
    */
   read(unit: number, bytes: number, checksum: number): void {
     if (this.#runs.hasRead(unit)) return;
-    if (this.#isAllowed && (this.isInterrupted ||= this.#isOverdue())) throw INTERRUPTED;
+    if (this.#isAllowed && (this.isInterrupted ||= this.isOverdue)) throw INTERRUPTED;
     if (this.#runs.read(unit, bytes, checksum)) return;
     this.isInterrupted = this.#isAllowed;
     throw this.#isAllowed ? INTERRUPTED : this.#runs.failure;
   }
 
-  #isOverdue(): boolean {
+  /** True if an attempt is running, and has waited too long. */
+  get isOverdue(): boolean {
+    if (this.#caller === undefined) return false;
     const waitedMs = this.#runs.readMs - this.#began[0];
     if (waitedMs <= this.waitMs) return false;
     if (!this.isRepeated || waitedMs > WAIT_FACTOR_MAX * this.waitMs) return true;

@@ -16,7 +16,7 @@ import { copyPadded, type Region } from '../kv/region.ts';
 import type { ResidencyWindow } from '../paging-port.ts';
 import type { Attempts } from './attempts.ts';
 import type { RunFile } from './run-file.ts';
-import { BYTES, CHECKSUM, HOLD, NEWEST, OLDEST, RECORDS, RunTable, UNIT, VIEWS } from './run-table.ts';
+import { BYTES, CHECKSUM, HOLD, MARKED_BYTES, NEWEST, OLDEST, RunTable, UNIT, VIEWS } from './run-table.ts';
 
 /** A leaf is loaded at this view. A listing views a leaf a few times at most, so only a popular range gets that far. */
 export const LOADED_AT_VIEW = 8;
@@ -31,8 +31,10 @@ export const recordWords = (words: Int32Array, at: number): number =>
 export class ColdLeaves implements ColdRecords {
   count = 0;
   bytes = 0;
-  /** The number of records in all runs, including those that have since been loaded, changed or deleted. */
-  stored = 0;
+  /** The size of all runs, including the records that have since been loaded, changed or deleted. */
+  storedBytes = 0;
+  /** The number of records in the run that was read last. */
+  recordsRead = 0;
   views = 0;
   isClosed = false;
   readonly blocks = new Int32Array(LEAF_WORDS);
@@ -72,7 +74,7 @@ export class ColdLeaves implements ColdRecords {
   drop(leaf: number): void {
     if (!this.hasRun(leaf)) return;
     this.#file.release(this.runs.get(leaf, UNIT), this.runs.get(leaf, BYTES));
-    this.stored -= this.runs.get(leaf, RECORDS);
+    this.storedBytes -= this.runs.get(leaf, BYTES);
     this.runs.set(leaf, BYTES, 0);
   }
 
@@ -82,7 +84,9 @@ export class ColdLeaves implements ColdRecords {
     const bytes = runs.get(leaf, BYTES);
     this.#attempts.read(runs.get(leaf, UNIT), bytes, runs.get(leaf, CHECKSUM));
     const { input } = this.#file;
-    for (let at = 0, n = 0; 4 * at < bytes; at += recordWords(input.words, at)) offsets[n++] = at;
+    let count = 0;
+    for (let at = 0; 4 * at < bytes; at += recordWords(input.words, at)) offsets[count++] = at;
+    this.recordsRead = count;
     return input;
   }
 
@@ -109,8 +113,7 @@ export class ColdLeaves implements ColdRecords {
       if (mark > 0) continue;
       page[at] = store.admit(run, offsets[mark & NUMBER_MASK]);
       if (CONTRACTS) ensures(markOf(store.hashOf(page[at])) === markOf(mark), 'W40: a mark must lead to its record');
-      this.count -= 1;
-      this.bytes -= 4 * recordWords(run.words, offsets[mark & NUMBER_MASK]);
+      this.#countMark(leaf, -1, recordWords(run.words, offsets[mark & NUMBER_MASK]));
     }
     if (wasShown === true) this.window?.resume();
     this.runs.set(leaf, VIEWS, 0);
@@ -118,16 +121,26 @@ export class ColdLeaves implements ColdRecords {
   }
 
   /** Frees the block at `page[at]`, whose record has this number in the leaf's run, and leaves a mark in its place. */
-  expel(page: Int32Array, at: number, number: number): void {
+  expel(leaf: number, page: Int32Array, at: number, number: number): void {
     const block = page[at];
-    this.count += 1;
-    this.bytes += 4 * recordWords(this.#store.page(block), block & ARENA_PAGE_MASK);
+    this.#countMark(leaf, 1, recordWords(this.#store.page(block), block & ARENA_PAGE_MASK));
     page[at] = markOf(this.#store.expel(block)) | number;
+  }
+
+  #countMark(leaf: number, change: number, words: number): void {
+    this.count += change;
+    this.bytes += 4 * change * words;
+    this.runs.set(leaf, MARKED_BYTES, this.runs.get(leaf, MARKED_BYTES) + 4 * change * words);
+  }
+
+  get isOverdue(): boolean {
+    return this.#attempts.isOverdue;
   }
 
   beginViews(after = Number.NEGATIVE_INFINITY, upTo = Number.POSITIVE_INFINITY, isPassing = false): void {
     this.#isViewing = true;
     this.#isPassing = isPassing;
+    if (isPassing) this.#attempts.forbid();
     this.#wanted[0] = after;
     this.#wanted[1] = upTo;
   }
@@ -144,9 +157,7 @@ export class ColdLeaves implements ColdRecords {
       (runs.revision(leaf, NEWEST) <= this.#wanted[0] || runs.revision(leaf, OLDEST) > this.#wanted[1])
     )
       return this.#resolve(page, at, count, false);
-    if (this.#isViewing && !this.#isPassing) runs.set(leaf, VIEWS, runs.get(leaf, VIEWS) + 1);
-    // A repeated call would otherwise wait for the same runs at each attempt.
-    if (!this.#isViewing || this.#attempts.isRepeated || runs.get(leaf, VIEWS) >= LOADED_AT_VIEW) {
+    if (!this.#isViewing || (!this.#isPassing && this.#noteView(leaf))) {
       this.load(leaf, page, at);
       return -1;
     }
@@ -155,6 +166,12 @@ export class ColdLeaves implements ColdRecords {
     this.#reserveBuffer(runs.get(leaf, BYTES) / 4);
     copyPadded(run, 0, this.#store.region(this.#buffer), 4 * (this.#buffer & ARENA_PAGE_MASK), runs.get(leaf, BYTES));
     return this.#resolve(page, at, count, true);
+  }
+
+  /** Returns true if the leaf is worth loading. A repeated call would otherwise wait for the same runs at each attempt. */
+  #noteView(leaf: number): boolean {
+    this.runs.set(leaf, VIEWS, this.runs.get(leaf, VIEWS) + 1);
+    return this.#attempts.isRepeated || this.runs.get(leaf, VIEWS) >= LOADED_AT_VIEW;
   }
 
   /** Copies a leaf's entries to `blocks`, with an address in the buffer for each mark or without the marks. */

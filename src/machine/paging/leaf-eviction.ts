@@ -12,7 +12,7 @@ import { markOf, staysInMemory } from '../kv/marks.ts';
 import { copyPadded } from '../kv/region.ts';
 import { type ColdLeaves, offsets, recordWords } from './cold-leaves.ts';
 import { NO_ROOM, type RunFile } from './run-file.ts';
-import { BYTES, CHECKSUM, NEWEST, OLDEST, RECORDS, UNIT } from './run-table.ts';
+import { BYTES, CHECKSUM, NEWEST, OLDEST, UNIT } from './run-table.ts';
 
 /** For each entry of the sorted leaf: its block, its size in a run or 0, and the number of its copy in the present run or -1. */
 const blocks = new Int32Array(LEAF_WORDS);
@@ -95,7 +95,7 @@ export class LeafEviction {
     if (!this.#cold.hasRun(this.#leaf)) return true;
     const store = this.#store;
     const run = this.#cold.read(this.#leaf).words;
-    const records = this.#cold.runs.get(this.#leaf, RECORDS);
+    const records = this.#cold.recordsRead;
     let isChanged = false;
     for (let i = 0, n = 0; i < this.#count; i++) {
       if (sizes[i] === 0 || this.#page[this.#first + i] < 0) continue;
@@ -116,7 +116,8 @@ export class LeafEviction {
   }
 
   #expelCopies(): void {
-    for (let i = 0; i < this.#count; i++) if (copies[i] >= 0) this.#cold.expel(this.#page, this.#first + i, copies[i]);
+    for (let i = 0; i < this.#count; i++)
+      if (copies[i] >= 0) this.#cold.expel(this.#leaf, this.#page, this.#first + i, copies[i]);
   }
 
   /** Returns how many entries belong to the first of the equal parts that fit a run. A single record always fits. */
@@ -157,22 +158,21 @@ export class LeafEviction {
     runs.set(leaf, UNIT, unit);
     runs.set(leaf, BYTES, 4 * words);
     runs.set(leaf, CHECKSUM, this.#file.checksum);
-    runs.set(leaf, RECORDS, this.#renumber());
+    this.#renumber();
     runs.setRevision(leaf, OLDEST, oldest);
     runs.setRevision(leaf, NEWEST, newest);
-    this.#cold.stored += runs.get(leaf, RECORDS);
+    this.#cold.storedBytes += 4 * words;
     return true;
   }
 
-  /** Gives each record of the new run its mark, and returns their number. */
-  #renumber(): number {
+  /** Gives each record of the new run its mark. */
+  #renumber(): void {
     const page = this.#page;
     let number = 0;
     for (let i = 0, at = this.#first; i < this.#count; i++, at++) {
       assert(page[at] > 0 || sizes[i] > 0, 'a cold record must be in the new run of its leaf');
       if (page[at] < 0) page[at] = markOf(page[at]) | number++;
-      else if (sizes[i] > 0) this.#cold.expel(page, at, number++);
+      else if (sizes[i] > 0) this.#cold.expel(this.#leaf, page, at, number++);
     }
-    return number;
   }
 }

@@ -35,6 +35,9 @@ const UNMEASURED_MAX = 16;
 /** A store's records leave from this size on, whatever the budget is, because an arena has at most 8 GiB. */
 const STORE_BYTES_MAX = 2 ** 32;
 const STEP_MS = 4;
+/** An eviction that is probably in vain gets this multiple of the time for which the calls have read, up to a limit. */
+const VAIN_FACTOR = 2;
+const VAIN_MS_MAX = 100;
 /** This ends `settle` under a simulated clock, which may not advance. */
 const STEPS_MAX = 256;
 /** A pass that was in vain, as on a full disk, is repeated after this long. One that tidies waits for several of those. */
@@ -58,6 +61,8 @@ export class Pager implements Paging<KvHashTable> {
   /** What the stores take beyond the budget, as `#choose` has found. */
   #excessBytes = 0;
   #unmeasured = 0;
+  /** The file's `readMs` when `keepUp` last let a step pass, and the end of the present wait for a vain eviction, or -1. */
+  readonly #waitMs = Float64Array.of(0, -1);
   #retriedAtMs = 0;
   #retries = 0;
   #releases = 0;
@@ -122,17 +127,29 @@ export class Pager implements Paging<KvHashTable> {
    */
   keepUp(): boolean {
     if (++this.#unmeasured < Math.min(this.#sweeps.length / STORES_PER_STEP, UNMEASURED_MAX)) return true;
-    if (this.#isBehind()) {
-      this.settle();
-      if (this.#isBehind()) return false;
-    }
+    if (this.#isBehind() && !this.#catchUp()) return false;
     this.#unmeasured = 0;
+    this.#waitMs[0] = this.file.readMs;
+    this.#waitMs[1] = -1;
     return true;
   }
 
-  #isBehind(): boolean {
-    if (this.file.failure !== undefined || this.#choose() === undefined) return false;
+  /** A pass that frees nothing may read every run. Steps then wait only long enough to evict what they have loaded. */
+  #catchUp(): boolean {
+    const ms = this.#waitMs;
+    if (ms[1] < 0) ms[1] = this.nowMs() + Math.min(VAIN_FACTOR * (this.file.readMs - ms[0]), VAIN_MS_MAX);
+    else if ((this.file.isFull || this.#choose()?.wasInVain === true) && this.nowMs() >= ms[1]) return true;
+    this.settle();
+    return !this.#isBehind();
+  }
+
+  /** True if the stores were far above the budget when they were last measured. */
+  get isCrowded(): boolean {
     return this.#excessBytes > BEHIND_SHARE * this.#limits.memoryBytes;
+  }
+
+  #isBehind(): boolean {
+    return this.file.failure === undefined && this.#choose() !== undefined && this.isCrowded;
   }
 
   /** Tidying gets every other step, because its free memory would otherwise add up for as long as records arrive. */

@@ -9,7 +9,8 @@ import { LEAF_CLASS } from '../kv/block-order.ts';
 export const UNIT = 0;
 export const BYTES = 1;
 export const CHECKSUM = 2;
-export const RECORDS = 3;
+/** The part of BYTES that the leaf's marks stand for. */
+export const MARKED_BYTES = 3;
 /** How often queries have viewed the run since it was last loaded. */
 export const VIEWS = 4;
 /** The hold of the last repeated call that has loaded from the leaf. */

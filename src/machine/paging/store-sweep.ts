@@ -9,10 +9,10 @@ import { ARENA_PAGE_MASK, ARENA_PAGE_WORDS } from '../kv/arena.ts';
 import type { KvHashTable } from '../kv/hash-table.ts';
 import type { ResidencyWindow } from '../paging-port.ts';
 import type { Attempts } from './attempts.ts';
-import { ColdLeaves } from './cold-leaves.ts';
+import { ColdLeaves, recordWords } from './cold-leaves.ts';
 import { LeafEviction, mayMove } from './leaf-eviction.ts';
 import type { RunFile } from './run-file.ts';
-import { HOLD, RECORDS } from './run-table.ts';
+import { BYTES, HOLD, MARKED_BYTES } from './run-table.ts';
 
 /** A step ends after this many leaves, or at the first one that has needed the disk. */
 const LEAVES_PER_STEP = 64;
@@ -21,13 +21,18 @@ const FRUITFUL_SHARE = 1 / 16;
 /** An arena may hold this share of its blocks, and this many bytes, as free memory. */
 const FREE_SHARE = 1 / 4;
 const FREE_BYTES = 2 * 4 * ARENA_PAGE_WORDS;
-/** The file is tidied if its runs have this many times the records of the store. Each run above the second ratio is then dropped. */
-const STALE_RATIO = 1.5;
-const STALE_RUN_RATIO = 1.25;
+/**
+ * The file is tidied if its runs exceed the records of the store by this share, or by the second one on a full disk. Each
+ * run with half of that share is then dropped.
+ */
+const STALE_SHARE = 1 / 2;
+const STALE_SHARE_IF_FULL = 1 / 8;
 
 export class StoreSweep {
   readonly store: KvHashTable;
   readonly cold: ColdLeaves;
+  /** True if the last pass of `evict` has freed little. */
+  wasInVain = false;
   readonly #file: RunFile;
   readonly #attempts: Attempts;
   readonly #eviction: LeafEviction;
@@ -38,9 +43,11 @@ export class StoreSweep {
   #keptBytes = 0;
   /** The rank at which tidying goes on, or -1. */
   #tidied = -1;
-  /** The free memory and the stale records that the last tidying has left. */
+  /** The share by which a run may exceed its leaf in this pass. */
+  #runShare = 0;
+  /** The free memory and the stale part of the runs that the last tidying has left. */
   #leftBytes = 0;
-  #leftRecords = 0;
+  #leftStaleBytes = 0;
 
   constructor(store: KvHashTable, file: RunFile, attempts: Attempts, window: ResidencyWindow | undefined) {
     this.store = store;
@@ -63,7 +70,7 @@ export class StoreSweep {
 
   /** The same for `tidy`. */
   retryTidying(): void {
-    this.#leftBytes = this.#leftRecords = 0;
+    this.#leftBytes = this.#leftStaleBytes = 0;
   }
 
   /** Takes one step. Returns true at the end of a pass. */
@@ -86,7 +93,8 @@ export class StoreSweep {
     }
     this.#freedBytes += before - store.blockBytes;
     if (this.#hand < store.count) return false;
-    this.#keptBytes = this.#freedBytes < FRUITFUL_SHARE * store.blockBytes ? store.blockBytes : 0;
+    this.wasInVain = this.#freedBytes < FRUITFUL_SHARE * store.blockBytes;
+    this.#keptBytes = this.wasInVain ? store.blockBytes : 0;
     this.#hand = this.#freedBytes = 0;
     return true;
   }
@@ -99,12 +107,16 @@ export class StoreSweep {
     return this.store.heldBytes - this.store.blockBytes;
   }
 
-  get #staleRecords(): number {
-    return this.cold.stored - STALE_RATIO * this.store.count;
+  get #staleShare(): number {
+    return this.#file.isFull ? STALE_SHARE_IF_FULL : STALE_SHARE;
+  }
+
+  get #staleBytes(): number {
+    return this.cold.storedBytes - (1 + this.#staleShare) * (this.cold.bytes + this.store.blockBytes);
   }
 
   get needsTidying(): boolean {
-    if (this.#tidied >= 0 || this.#staleRecords > 2 * this.#leftRecords) return true;
+    if (this.#tidied >= 0 || this.#staleBytes > 2 * this.#leftStaleBytes) return true;
     return this.store.keys.hasMarks && this.#unusedBytes > this.#leftBytes + this.#freeBytesMax;
   }
 
@@ -119,6 +131,7 @@ export class StoreSweep {
     try {
       if (this.#tidied < 0) {
         this.#tidied = 0;
+        this.#runShare = this.#staleShare / 2;
         cold.releaseBuffer();
         store.arena.closePages(Math.ceil(((1 + FREE_SHARE / 2) * store.blockBytes) / (4 * ARENA_PAGE_WORDS)));
       }
@@ -128,7 +141,7 @@ export class StoreSweep {
       store.arena.discardEmptyPages();
       this.#tidied = -1;
       this.#leftBytes = this.#unusedBytes > this.#freeBytesMax ? this.#unusedBytes : 0;
-      this.#leftRecords = Math.max(0, this.#staleRecords);
+      this.#leftStaleBytes = Math.max(0, this.#staleBytes);
     } finally {
       if (wasShown === true) cold.window?.resume();
     }
@@ -142,10 +155,14 @@ export class StoreSweep {
     const { leaf, leafPage: page, leafCount: count } = keys;
     const start = leaf & ARENA_PAGE_MASK;
     this.#tidied += count;
-    for (let at = start + 1; at <= start + count; at++)
-      if (page[at] > 0 && store.arena.isClosed(page[at]) && mayMove(store, page[at]))
-        page[at] = store.relocate(page[at]);
-    if (!cold.hasRun(leaf) || cold.runs.get(leaf, RECORDS) <= STALE_RUN_RATIO * count) return false;
+    let bytes = cold.runs.get(leaf, MARKED_BYTES);
+    for (let at = start + 1; at <= start + count; at++) {
+      const block = page[at];
+      if (block < 0) continue;
+      bytes += 4 * recordWords(store.page(block), block & ARENA_PAGE_MASK);
+      if (store.arena.isClosed(block) && mayMove(store, block)) page[at] = store.relocate(block);
+    }
+    if (cold.runs.get(leaf, BYTES) <= (1 + this.#runShare) * bytes) return false;
     cold.load(leaf, page, start);
     cold.drop(leaf);
     keys.joinLeaf();

@@ -29,6 +29,10 @@ export class PagedCalls {
   /** The holds of the postponed queries, by their checksums. A wrong match only costs time. */
   readonly #postponed = new Map<number, number>();
   #batch: HostedBatch | undefined = undefined;
+  /** The file's reads when the running query began. */
+  #reads = 0;
+  /** True if a query has read from the disk, and the eviction may not have kept up with that. */
+  #hasLoaded = false;
 
   /** The machine must keep all its state in a kv machine. */
   constructor(pager: Pager, machine: HostedMachine, slice: TimeSlice | undefined) {
@@ -53,10 +57,16 @@ export class PagedCalls {
     const slice = this.#slice as TimeSlice;
     const { steps } = this.pager;
     slice.begin();
-    const isReady = this.pager.keepUp() && (!isBetweenSlots || this.#preload(this.#preloadElapse));
+    const isReady = this.#hasRoom(this.#commands) && (!isBetweenSlots || this.#preload(this.#preloadElapse));
     if (!isReady) slice.end();
     if (!isReady || steps !== this.pager.steps) slice.charge();
     return isReady;
+  }
+
+  /** If the records that are held leave no room, the repeated calls take turns, so that only one has to fit. */
+  #hasRoom(caller: Caller): boolean {
+    const { pager } = this;
+    return pager.keepUp() && !(pager.call.hasRival(caller) && pager.isCrowded);
   }
 
   readonly #preloadElapse = (): void => this.#machine.preloadElapse?.();
@@ -124,20 +134,27 @@ export class PagedCalls {
     this.pager.call.release(this.#commands);
   }
 
-  /** Until `endQuery`, the query may be interrupted. */
-  beginQuery(caller: QueryCaller, query: HostedCommand): void {
+  /** Returns false if the query must wait for the next iteration. Otherwise it may be interrupted until `endQuery`. */
+  beginQuery(caller: QueryCaller, query: HostedCommand): boolean {
     if (caller.hold === 0) caller.attempts = 0;
     if (caller.hold === 0 && this.#postponed.size > 0) {
       const checksum = checksumOf(query);
       caller.hold = this.#postponed.get(checksum) ?? 0;
       this.#postponed.delete(checksum);
     }
+    if ((this.#hasLoaded || caller.hold !== 0) && !this.#hasRoom(caller)) {
+      this.#slice?.end();
+      return false;
+    }
+    this.#reads = this.pager.file.reads;
     this.pager.call.begin(caller);
     this.pager.call.allow();
+    return true;
   }
 
   /** Returns true if the query has been interrupted, and its reply means nothing. */
   endQuery(): boolean {
+    this.#hasLoaded = this.pager.file.reads !== this.#reads;
     return this.#end();
   }
 

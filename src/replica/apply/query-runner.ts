@@ -29,7 +29,7 @@ export class QueryRunner {
   /** The length and the status of the last answer. */
   length = 0;
   status = REPLY_OK;
-  /** True if the last query has no answer, because it has waited too long for the disk. Its caller must run it again. */
+  /** True if the last query has no answer, because it has to wait for the disk. Its caller must run it again. */
   isInterrupted = false;
   /** True if queries may run a user's code, which can take any time or end the thread. */
   readonly hasUserCode: boolean;
@@ -83,7 +83,8 @@ export class QueryRunner {
   #attempt(paged: PagedCalls, caller: QueryCaller): void {
     const query = this.#query;
     const { offset, length } = query;
-    paged.beginQuery(caller, query);
+    this.isInterrupted = !paged.beginQuery(caller, query);
+    if (this.isInterrupted) return;
     this.#answer();
     if (!paged.endQuery()) return;
     query.offset = offset;
