@@ -27,7 +27,7 @@ import {
 import { type KvHashTable, keyAt } from './hash-table.ts';
 import type { KvHistory } from './history.ts';
 import { blockHasPrefix, blocksWith, keyOfBlock, valueOfBlock, wordsOfKey } from './key-walk.ts';
-import { preloadPrefix } from './preload.ts';
+import { preloadPrefix, weightOf } from './preload.ts';
 
 /** The keys that one step examines, which takes a few milliseconds. A replayed log must take the same steps. */
 export const SWEPT_PER_STEP = 2000;
@@ -63,6 +63,8 @@ export class DroppedPartitions {
   count = 0;
   /** True from ID_LOG_FROM on, when a sweep leaves out the earlier ids if none can be its own. It is set before each batch. */
   skipsIds = false;
+  /** True from WEIGHED_SWEEPS_FROM on, and likewise set before each batch. */
+  weighsValues = false;
   readonly #records: Records;
   readonly #store: KvHashTable;
 
@@ -118,6 +120,11 @@ export class DroppedPartitions {
   /** The revision of the drop of a partition that is being swept. */
   revisionOf(tag: Uint8Array): number {
     return this.#firstDouble(this.find(tag, 0, tag.length));
+  }
+
+  /** The part of a step's SWEPT_PER_STEP that an entry takes. */
+  weightOf(block: number): number {
+    return this.weighsValues ? weightOf(this.#store, block) : 1;
   }
 
   /** Loads the cold values that `begin` will examine for this tag. */
@@ -219,6 +226,7 @@ export class DroppedPartitions {
           rest = block;
           break;
         }
+        left -= this.weightOf(block) - 1;
         if (prefix === EARLIER_IDS ? this.#isRequestOf(block, route) : store.revision(block) <= dropped)
           doomed.push(block);
       }

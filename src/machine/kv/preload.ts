@@ -23,6 +23,8 @@ import { blocksWith } from './key-walk.ts';
 import { LEAF_BLOCKS } from './ordered-index.ts';
 
 const ITEM_OPERAND_AT = 8;
+/** A replayed log must take the same steps. */
+const WEIGHT_BYTES = 8192;
 /** A bound of a range may be one byte longer than a key. */
 const key = new Int32Array(KEY_BYTES_MAX / 4 + 1);
 const keyBytes = new Uint8Array(key.buffer);
@@ -53,22 +55,27 @@ export function preloadKey(store: KvHashTable, bytes: Uint8Array, at: number, le
   if (count === LEAF_BLOCKS) store.seekKey(key, 0, length);
 }
 
-/** Loads the first entries with a prefix, up to a number or to a size of their values. Returns their number. */
+/** Returns the number of keys as which an entry counts in a step that frees it. */
+export const weightOf = (store: KvHashTable, block: number): number =>
+  1 + Math.floor(store.valueLength(block) / WEIGHT_BYTES);
+
+/** Loads the first entries with a prefix, up to a weight or to a size of their values. Returns their weight. */
 export function preloadPrefix(
   store: KvHashTable,
   prefix: Uint8Array,
   first: Uint8Array,
-  countMax: number,
+  weightMax: number,
   bytesMax = Number.POSITIVE_INFINITY,
 ): number {
-  let count = 0;
+  let weight = 0;
   let bytes = 0;
   // reason: once per step of a drop or migration
   for (const block of blocksWith(store, prefix, first)) {
     bytes += store.valueLength(block);
-    if (++count >= countMax || bytes >= bytesMax) break;
+    weight += weightOf(store, block);
+    if (weight >= weightMax || bytes >= bytesMax) break;
   }
-  return count;
+  return weight;
 }
 
 /** Loads the first `count` entries of the current item's range, and the one after them. */

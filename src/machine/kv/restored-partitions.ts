@@ -312,10 +312,16 @@ export class RestoredPartitions {
   }
 
   #removePieces(restore: Restore): void {
-    const pieces = blocksWith(this.#owner.records.store, partitionKey(RESERVED_PIECE, restore.tag));
-    const blocks = pieces.take(SWEPT_PER_STEP).toArray();
+    const { store, drops } = this.#owner.records;
+    const blocks: number[] = [];
+    let left = SWEPT_PER_STEP;
+    for (const block of blocksWith(store, partitionKey(RESERVED_PIECE, restore.tag))) {
+      blocks.push(block);
+      left -= drops.weightOf(block);
+      if (left <= 0) break;
+    }
     for (const block of blocks) this.#remove(block);
-    restore.pieces = blocks.length < SWEPT_PER_STEP ? 0 : restore.pieces - blocks.length;
+    restore.pieces = left > 0 ? 0 : restore.pieces - blocks.length;
   }
 
   /** Removes the first piece whose place begins with `place`, or all parts of its entry, and returns their bytes. */

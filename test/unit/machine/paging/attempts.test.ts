@@ -1,7 +1,7 @@
 /** Commands that wait for the disk are discarded and repeated. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { LATEST_LEVEL, rulesOf } from '../../../../src/base/rules.ts';
+import { LATEST_LEVEL, RULES_14, rulesOf } from '../../../../src/base/rules.ts';
 import { combineMachines, defineMachine } from '../../../../src/index.ts';
 import type { StoreState } from '../../../../src/machine/definition/store-state.ts';
 import { SWEPT_PER_STEP } from '../../../../src/machine/kv/dropped-partitions.ts';
@@ -93,6 +93,24 @@ test('a repeated command of the store completes a restore only once', () => {
     return cluster.of(KEY).revision;
   });
   assert.is(revisions[1], revisions[0]);
+});
+
+test('a step of a drop loads a bounded size of large values, except under earlier rules', () => {
+  const [count, value] = [60, new Uint8Array(400_000)];
+  const readsOfFirstStep = (rules: number): number => {
+    const disk = slowDisk();
+    const cluster = withDisk(disk, () => new RestoringShards(machine as never, 1, rules));
+    for (let n = 0; n < count; n++) cluster.write(KEY, item.put(Buffer.from(`{a}{k}v${n}`), value));
+    disk[1].drain();
+    const { reads } = disk[1].file;
+    cluster.of(KEY).apply(encodeOperation(OP_DROP, [], Buffer.from('{a}')));
+    const firstReads = disk[1].file.reads - reads;
+    cluster.settle();
+    assert.is(cluster.records(Buffer.from('{a}')).length, 0);
+    return firstReads;
+  };
+  assert.ok(readsOfFirstStep(LATEST_LEVEL) < 0.75 * count);
+  assert.ok(readsOfFirstStep(RULES_14) >= count);
 });
 
 test('a snapshot pauses for the disk, and has the same chunks although the state changes meanwhile', () => {
