@@ -9,6 +9,7 @@ import { refuseFuture, stateIn } from '../backup/earlier-state.ts';
 import { machineInHead } from '../backup/format.ts';
 import { listSpans, showTime } from '../backup/node-history.ts';
 import { backupOfState, type StoppedBackupOptions } from '../backup/offline-source.ts';
+import { scratchIn } from '../backup/replay-pager.ts';
 import type { Span } from '../backup/shard-history.ts';
 import { ShardReplayer } from '../backup/shard-replay.ts';
 import { SynodError } from '../base/errors.ts';
@@ -23,9 +24,6 @@ import { type Branch, listBranches, type Step, Timeline } from './timeline.ts';
 
 const OTHER_CODE =
   'Name the code that ran at that time with --machine. If the code had just been changed, choose an earlier time with --until, and name the earlier code.';
-
-/** A replayed shard takes at most this share of the free memory. The rest of it goes to the temporary folder. */
-const REPLAYED_SHARE = 1 / 4;
 
 export interface ArchivedBackupOptions extends Omit<StoppedBackupOptions, 'until'> {
   /** A time in milliseconds since 1970. The default is all that the archive has. */
@@ -108,7 +106,7 @@ async function* replay(
   cleanup.defer(installEnvironment(timeZone));
   const folder = mkdtempSync(join(tmpdir(), 'synod-archive-'));
   cleanup.defer(() => rmSync(folder, { recursive: true, force: true }));
-  const replayer = await replayerOf(own, options.machine, folder);
+  const replayer = cleanup.use(await replayerOf(own, options.machine, folder));
   const download = cleanup.use(new Download(timeline.store, folder));
   const { head, history } = await download.fetch(base, steps, { timeMs, least: own.run });
   if (options.until !== undefined && history.shards.some(({ completeMs }) => completeMs < timeMs))
@@ -131,6 +129,5 @@ async function replayerOf({ machine }: Run, given: string | undefined, folder: s
     machineOptions: machine.options,
     code,
   });
-  const scratch = { folder, memoryBytes: REPLAYED_SHARE * process.availableMemory() };
-  return new ShardReplayer(factory, loadNative('auto').binding, scratch, OTHER_CODE);
+  return new ShardReplayer(factory, loadNative('auto').binding, scratchIn(folder), OTHER_CODE);
 }

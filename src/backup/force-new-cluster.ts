@@ -134,6 +134,7 @@ async function begin(
       // revisions in that shard, and the snapshot makes new revisions start above those.
       const end = Math.max(1, held) as Slot;
       const [first, ...others] = furthestFirst(replicas, shard);
+      using _replayer = first.replayer;
       const steps = first.replay(shard, end, others);
       let step = steps.next();
       while (step.done !== true) {

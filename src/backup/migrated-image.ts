@@ -9,6 +9,7 @@ import { BorrowedSources, installEnvironment } from '../machine/environment/dete
 import type { PinnedCode } from '../machine/environment/pinned-code.ts';
 import type { HostedMachine } from '../machine/hosted-machine.ts';
 import { type GivenMachine, loadHostedMachine } from '../machine/hosting/load.ts';
+import { DiskScratchFile, type ScratchFile } from '../platform/scratch-file.ts';
 import { Applier, MachineFailure } from '../replica/apply/applier.ts';
 import { tagOfTerm, writeBatchHeader } from '../replica/apply/batch-header.ts';
 import { machineOfImage } from '../replica/apply/machine-version.ts';
@@ -16,6 +17,8 @@ import { SessionTable } from '../replica/apply/session-table.ts';
 import { batchBytesOf, writeSwitchBatch } from '../replica/apply/switch-batch.ts';
 import { StepRunner } from '../resharding/build/steps.ts';
 import { NOT_RESTORED, type RestoreTarget } from '../wire/kv/restore-format.ts';
+import { type ReplayScratch, replayPaging } from './replay-pager.ts';
+import { ImageSpool, readSpooled, type SpooledChunk } from './spooled-image.ts';
 
 /** The machine with which a caller migrates a backup. */
 export interface CallerMachine {
@@ -37,21 +40,33 @@ export interface MigrationTask {
   slot: number;
   /** The date of the image. */
   momentMs: number;
-  image: Uint8Array[];
+  /** Its head is in memory. */
+  image: SpooledChunk[];
+  /** The caller's file with the other chunks, or -1. The migrated image replaces them. */
+  descriptor: number;
+  scratch: ReplayScratch;
 }
 
-/** Returns the chunks of the migrated image, in shared memory. Without `machine.given`, the thread must belong to Synod. */
-export async function migrateImage(task: MigrationTask, onPause: (progress: undefined) => void): Promise<Uint8Array[]> {
+/** Each of the two images keeps this share of the store's memory. */
+export const IMAGE_SHARE = 1 / 8;
+
+/** Returns the chunks of the migrated image. Without `machine.given`, the thread must belong to Synod. */
+export async function migrateImage(
+  task: MigrationTask,
+  onPause: (progress: undefined) => void,
+): Promise<SpooledChunk[]> {
   const { name, machineOptions, code, given } = task.machine;
   const { timeZone } = task.target;
   const borrowed = given && new BorrowedSources(timeZone);
   if (borrowed === undefined) installEnvironment(timeZone);
-  const beganAsKv = machineOfImage(task.image[0])?.beganAsKv;
+  const beganAsKv = machineOfImage(task.image[0] as Uint8Array)?.beganAsKv;
   const factory = await loadHostedMachine(name, { beganAsKv, machineOptions, code }, given);
   const create = (): HostedMachine => factory({ groupId: task.shard, shards: task.shards, replicaIndex: 0 });
-  const applier = new Applier(borrowed?.lendTo(create) ?? create(), new SessionTable());
+  const machine = borrowed?.lendTo(create) ?? create();
+  using paging = replayPaging(task.scratch, machine);
+  const applier = new Applier(machine, new SessionTable(), undefined, undefined, paging?.pager);
   checkCode(name, applier.version.code, task.target.machine);
-  const steps = migrate(applier, task);
+  const steps = migrate(applier, task, new DiskScratchFile(task.scratch.folder, '', task.descriptor));
   try {
     return await new StepRunner(() => onPause(undefined)).run(borrowed ? during(borrowed, steps) : steps);
   } catch (error) {
@@ -73,9 +88,10 @@ function checkCode(name: string, code: MachineIdentity, running: MachineIdentity
 
 function* migrate(
   applier: Applier,
-  { image, target, slot, momentMs }: MigrationTask,
-): Generator<unknown, Uint8Array[]> {
-  yield* applier.restore(image.values());
+  { image, descriptor, scratch, target, slot, momentMs }: MigrationTask,
+  file: ScratchFile,
+): Generator<unknown, SpooledChunk[]> {
+  yield* applier.restore(readSpooled(file, image));
   const text = applier.version.switchRecord(momentMs, target.machine.version);
   const batch = new Uint8Array(batchBytesOf(text));
   const words = wordsOf(batch);
@@ -83,13 +99,10 @@ function* migrate(
   writeBatchHeader(words, 0, tagOfTerm(applier.term), applier.logTimeMs);
   do yield applier.applyValue(batch, words, 0, batch.length, slot, true);
   while (!applier.isObservable);
-  const chunks: Uint8Array[] = [];
-  for (const chunk of Iterator.from(applier.image())) {
-    const shared = new Uint8Array(new SharedArrayBuffer(chunk.length));
-    shared.set(chunk);
-    yield chunks.push(shared);
-  }
-  return chunks;
+  // A file that this thread opens would end with it.
+  const spool = new ImageSpool(file, descriptor < 0 ? Number.POSITIVE_INFINITY : IMAGE_SHARE * scratch.memoryBytes);
+  for (const chunk of Iterator.from(applier.image())) yield spool.add(chunk);
+  return spool.chunks;
 }
 
 function* during<Result>(borrowed: BorrowedSources, steps: Generator<unknown, Result>): Generator<void, Result> {

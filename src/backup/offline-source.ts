@@ -45,6 +45,7 @@ export async function* backupStopped(path: string, options: StoppedBackupOptions
   try {
     leaveEnvironment = enterEnvironment(dataDir);
     const member = await OfflineReplica.open(dataDir, options.machine, false, options.until !== undefined);
+    using _replayer = member.replayer;
     const [damage] = member.damages;
     if (damage !== undefined)
       throw new SynodError(

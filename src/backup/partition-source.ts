@@ -75,7 +75,9 @@ const PARKED_TIMERS = parkedKey(PARKED_TIMER, NOTHING);
 export async function openPartition(file: string, tag: string, signal?: AbortSignal): Promise<StoredPartition> {
   const reader = new BackupReader(file);
   const shards = readShards(reader);
+  const cleanup = new DisposableStack();
   const close = (): void => {
+    cleanup.dispose();
     shards.return(undefined);
     reader.close();
   };
@@ -110,16 +112,10 @@ export async function openPartition(file: string, tag: string, signal?: AbortSig
           unownedJobs: () => jobs.unowned,
           async migrate(machine, target, signal) {
             const { migratePartition } = await import('./partition-migration.ts');
-            const task = {
-              machine,
-              target,
-              shard: wanted,
-              shards: head.shards,
-              slot: routeHashOf(tag) >>> 0,
-              momentMs,
-            };
-            const image = await migratePartition(shard, (record) => partition.mayNeed(record), task, signal);
-            const migrated = { shard: wanted, ...openShard(reader, image.values()) };
+            const place = { shard: wanted, shards: head.shards, slot: routeHashOf(tag) >>> 0, momentMs };
+            const task = { ...place, machine, target, signal, cleanup };
+            const image = await migratePartition(shard, (record) => partition.mayNeed(record), task);
+            const migrated = { shard: wanted, ...openShard(reader, image) };
             return {
               ...this,
               machine: target.machine,

@@ -14,7 +14,7 @@ import { ReplayCheck } from '../replica/worker/replay-check.ts';
 import { openSnapshotFile } from '../storage/snapshot/file-store.ts';
 import { type Crc, readSnapshot, type SnapshotName, snapshotChecksum } from '../storage/snapshot/format.ts';
 import type { SegmentReader } from '../storage/wal/segment-reader.ts';
-import { type ReplayScratch, replayPager } from './replay-pager.ts';
+import { type ReplayPaging, type ReplayScratch, replayPaging } from './replay-pager.ts';
 import { ValueReader } from './value-reader.ts';
 
 const SLOTS_PER_STEP = 256;
@@ -51,7 +51,7 @@ export async function runReplay(steps: Generator<void, Applier>): Promise<Applie
   }
 }
 
-export class ShardReplayer {
+export class ShardReplayer implements Disposable {
   readonly values: ValueReader;
   readonly #createMachine: HostedFactory;
   readonly #binding: NativeBinding | undefined;
@@ -59,6 +59,7 @@ export class ShardReplayer {
   readonly #scratch: ReplayScratch | undefined;
   readonly #memory = makeReplyMemory();
   readonly #remedy: string;
+  #paging: ReplayPaging | undefined;
 
   /** `remedy` is the advice if the code gives other results than were logged. */
   constructor(
@@ -78,6 +79,7 @@ export class ShardReplayer {
   /**
    * Applies the slots from `base` up to `end`, yielding regularly. Returns undefined if the snapshot is damaged, so that
    * the caller can try an older one. Throws ERR_SYNOD_REPLAY_DIFFERS if the replies differ from the checkpoints.
+   * The result is valid only until the next replay begins.
    */
   *replay(
     { clusterId, shards }: Generation,
@@ -87,15 +89,11 @@ export class ShardReplayer {
     locate: Locate,
     checkpoints: readonly Checkpoint[],
   ): Generator<void, Applier | undefined> {
+    this[Symbol.dispose]();
     const openNative = nativeOpener(this.#binding, group, 0);
     const machine = this.#createMachine({ groupId: group, shards, replicaIndex: 0, openNative });
-    const applier = new Applier(
-      machine,
-      new SessionTable(),
-      this.#memory,
-      undefined,
-      replayPager(this.#scratch, machine),
-    );
+    this.#paging = replayPaging(this.#scratch, machine);
+    const applier = new Applier(machine, new SessionTable(), this.#memory, undefined, this.#paging?.pager);
     if (watermark > 0 && !(yield* this.#restore(applier, path, { clusterId, group, watermark }))) return undefined;
     const { values } = this;
     const check = new ReplayCheck(group, checkpoints, watermark, end, this.#remedy);
@@ -113,6 +111,12 @@ export class ShardReplayer {
       throw new SynodError('ERR_SYNOD_MACHINE_FAILED', text, { cause });
     }
     return applier;
+  }
+
+  /** Frees the last replayed shard. */
+  [Symbol.dispose](): void {
+    this.#paging?.[Symbol.dispose]();
+    this.#paging = undefined;
   }
 
   *#restore(applier: Applier, path: string, name: SnapshotName): Generator<void, boolean> {

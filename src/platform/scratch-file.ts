@@ -20,12 +20,20 @@ export class DiskScratchFile implements ScratchFile {
   readonly #directory: string;
   readonly #name: string;
   /** It is -1 until the first write. */
-  #descriptor = -1;
+  #descriptor: number;
 
-  /** No other file may get the same `name` in `directory` at the same time. The first write creates that folder. */
-  constructor(directory: string, name: string) {
+  /**
+   * No other file may get the same `name` in `directory` at the same time. The first write creates that folder. With the
+   * `descriptor` of another thread's file, it uses that file, and must not close it.
+   */
+  constructor(directory: string, name: string, descriptor = -1) {
+    this.#descriptor = descriptor;
     this.#directory = directory;
     this.#name = name;
+  }
+
+  get descriptor(): number {
+    return this.#descriptor;
   }
 
   #open(): void {

@@ -1,5 +1,5 @@
 /** `restorePartition` with a backup of an earlier version of the machine. */
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { suite } from 'uvu';
@@ -175,6 +175,27 @@ test('the partitions of one shard get different random numbers, and a repeated r
   const token = await tokenOf('a');
   assert.is.not(await tokenOf('b'), token);
   assert.is(await tokenOf('a'), token);
+});
+
+test('a large partition passes through the temporary folder, or through the memory if that cannot be written', async () => {
+  using scratch = new MachineModules();
+  const text = 'x'.repeat(900_000);
+  const file = await backUp(scratch, async (db) => {
+    for (let n = 0; n < 20; n++) await db.propose(`{a}k${n}`, { put: [['text', text]] });
+  });
+  await using db = await open(write(scratch, 'v2', 2));
+  using cleanup = new DisposableStack();
+  const { env } = process;
+  for (const folder of [join(scratch.root, 'tmp'), join(file, 'tmp')]) {
+    cleanup.adopt(
+      env['TMPDIR'],
+      (before) => void (before === undefined ? delete env['TMPDIR'] : (env['TMPDIR'] = before)),
+    );
+    env['TMPDIR'] = folder;
+    assert.is((await db.restorePartition('a', file)).values, 20);
+    for (const n of [0, 9, 19]) assert.ok((await db.read(`{a}k${n}`, null)).text === `${text}>2`);
+  }
+  if (process.platform !== 'win32') assert.equal(readdirSync(join(scratch.root, 'tmp')), []);
 });
 
 test('a partition whose values the step deletes is restored as an empty one', async () => {
