@@ -37,6 +37,7 @@ export interface Staged {
   machine: string;
   bytes: number;
   messageLosses: MessageLoss[];
+  warning: string | undefined;
 }
 
 export function stageHandedOver(
@@ -87,7 +88,7 @@ export async function stageBackup(
     throw reader.explain(error);
   }
   onProgress({ ...progress });
-  return { machine, bytes: progress.bytes, messageLosses: channels.losses };
+  return { machine, bytes: progress.bytes, messageLosses: channels.losses, warning: repartition?.warnOfCold() };
 }
 
 /**

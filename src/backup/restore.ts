@@ -149,12 +149,18 @@ async function restoreAll(
   const leastRevision = Math.max(Date.now() * US_PER_MS, minRevision);
   const task = { stage: dataDir.stage, clusterId, shards, owner, leastRevision };
   try {
-    const { machine, bytes, messageLosses }: Staged = await (owner === undefined
+    const {
+      machine,
+      bytes,
+      messageLosses,
+      warning: ofSize,
+    }: Staged = await (owner === undefined
       ? stageBackup(reader, task, onProgress)
       : runOnBuilder('restore', { ...task, backup: reader.handOver() }, { config, onProgress }));
     const origin = { backup: id, clusterId: oldId, madeAt };
     dataDir.finish({ clusterId, shards, routesByTag, timeZone, origin, origins: reader.head.lineage ?? [oldId] });
-    const warning = from === 1 && shards > 1 ? { warning: SINGLE_SHARD_WARNING } : {};
+    const warnings = [ofSize, from === 1 && shards > 1 && SINGLE_SHARD_WARNING].filter(Boolean);
+    const warning = warnings.length > 0 ? { warning: warnings.join(' ') } : {};
     const losses = messageLosses.length > 0 ? { messageLosses } : {};
     const moment = stateAt === undefined ? {} : { stateAt };
     return { directory: dataDir.directory, shards, madeAt, ...moment, machine, bytes, ...warning, ...losses };

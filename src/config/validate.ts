@@ -156,6 +156,12 @@ function checkRelations(resolved: Resolved): void {
       failAt(resolved, 'coldBytesMax', "0 with durability 'memory', which keeps nothing on disk");
     if (get(resolved, 'memoryBytesMax') === 0)
       failAt(resolved, 'coldBytesMax', '0 with memoryBytesMax 0, because nothing leaves an unlimited memory');
+    if (get(resolved, 'native') === 'off')
+      failAt(
+        resolved,
+        'coldBytesMax',
+        "0 with native 'off', because only the addon returns freed memory to the system",
+      );
   }
   const heartbeatTicks = get<number>(resolved, 'heartbeatTicks');
   if (heartbeatTicks * 4 >= get<number>(resolved, 'electionTimeoutTicks')) {

@@ -17,7 +17,7 @@ import type { Coordinator, NodeCoordinator } from '../coordinator/coordinator.ts
 import type { ChangeOptions, MembersWanted } from '../coordinator/membership/changes.ts';
 import type { PeerHandlers } from '../coordinator/peer-messages.ts';
 import { HERE, type Peers } from '../coordinator/peers.ts';
-import { awaitReady, noLeader } from '../coordinator/readiness.ts';
+import { awaitReady, noLeader, ReadyLimit } from '../coordinator/readiness.ts';
 import type { Inspection } from '../coordinator/workers/inspections.ts';
 import type { RollingResharding } from '../resharding/nodes/rolling.ts';
 import type { Pause } from '../resharding/pause.ts';
@@ -108,26 +108,28 @@ export class Node extends Engine {
    * Resolves when this node knows a leader of every shard and, unless it is a standby, votes in every shard. Only then
    * is it safe to stop another member. Calls need not wait for it.
    *
-   * @param timeoutMs How long to wait, in milliseconds. The default is the `startTimeoutMs` setting.
+   * @param timeoutMs How long to wait, in milliseconds. The default is the `startTimeoutMs` setting, which with
+   * `coldBytesMax` begins anew for as long as the node gains on the others.
    * @throws {SynodError} `ERR_SYNOD_NO_LEADER`: in time, a shard had no leader or this node had not caught up.
    * @throws {SynodError} The error of a replica that has stopped, such as `ERR_SYNOD_NONDETERMINISTIC`.
    * @throws {SynodError} `ERR_SYNOD_DIRECTORY_MISMATCH`: the machine cannot be added to the store, because a key begins with `{`.
    * @throws {SynodError} `ERR_SYNOD_CLOSED`: the node was closed before it was ready.
    */
-  async ready(timeoutMs: number = this.peers.config.startTimeoutMs): Promise<void> {
-    if (typeof timeoutMs !== 'number' || Number.isNaN(timeoutMs))
+  async ready(timeoutMs?: number): Promise<void> {
+    if (timeoutMs !== undefined && (typeof timeoutMs !== 'number' || Number.isNaN(timeoutMs)))
       throw invalidOption('timeoutMs', timeoutMs, 'a number of milliseconds');
-    const deadline = performance.now() + timeoutMs;
+    const { startTimeoutMs, coldBytesMax } = this.peers.config;
+    const limit = new ReadyLimit(timeoutMs ?? startTimeoutMs, timeoutMs === undefined && coldBytesMax > 0);
     for (let isReady = false; !isReady;) {
-      await this.afterPause({ deadline })?.catch((error: SynodError) => {
+      await this.afterPause({ deadline: limit.deadline })?.catch((error: SynodError) => {
         throw error.code === 'ERR_SYNOD_TIMEOUT' ? stillPaused(this.id, this.status()) : error;
       });
       const coordinator = this.coordinator as NodeCoordinator;
-      const ready = awaitReady(coordinator, deadline);
+      const ready = awaitReady(coordinator, limit);
       await ready.catch((error) => (coordinator.calls.isRetired ? undefined : Promise.reject(error)));
       isReady = !coordinator.calls.isRetired;
     }
-    await this.rollout?.install?.verify({ timeout: Math.max(0, deadline - performance.now()) });
+    await this.rollout?.install?.verify({ timeout: Math.max(0, limit.deadline - performance.now()) });
   }
 
   /** Returns this node's view of its shards, workers, links and members. It does not contact other nodes. */

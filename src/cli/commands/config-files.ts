@@ -5,6 +5,7 @@ import { SynodError } from '../../base/errors.ts';
 import { readAccessFile } from '../../config/access-file.ts';
 import { type NodeConfig, pinDirectory } from '../../config/index.ts';
 import type { SharedConfig } from '../../config/load.ts';
+import { checkColdMachine } from '../../coordinator/cold-checks.ts';
 import { describeMachine } from '../../machine/hosting/load.ts';
 import { loadNodeTls } from '../../server/tls.ts';
 
@@ -15,7 +16,10 @@ export async function checkNamedFiles({ config, missing }: SharedConfig): Promis
   if (tls !== undefined) await checkTls(config as NodeConfig, missing);
   if (client?.access !== undefined) await check('client.access', () => readAccessFile(client.access as string));
   if (config.archive !== undefined) openStore(config.archive);
-  await check('machine', () => describeMachine(config.machine, config.machineOptions));
+  await check('machine', async () => {
+    const machine = await describeMachine(config.machine, config.machineOptions);
+    if (config.coldBytesMax > 0) checkColdMachine(config.machine, machine);
+  });
 }
 
 /** Whether the files fit together and belong to the node can be checked only if the node's own settings are there. */

@@ -3,7 +3,7 @@
  * staggered, with followers before the leader. Failures are retried with exponential backoff.
  */
 import { assert } from '../../base/assert.ts';
-import { SNAPSHOT_LOG_BYTES_DEFAULT } from '../../base/limits.ts';
+import { SNAPSHOT_INTERVAL_MS_DEFAULT, SNAPSHOT_LOG_BYTES_DEFAULT } from '../../base/limits.ts';
 import type { Prng } from '../../base/prng.ts';
 import type { LogPosition, MemberIndex } from '../../base/types.ts';
 
@@ -62,8 +62,13 @@ export function busyInterval(everyBytes: number, stateBytes: number, freeBytes: 
   return Math.min(BUSY_STATES * stateBytes, BUSY_BYTES_MAX, BUSY_FREE_SHARE * freeBytes());
 }
 
-/** Returns the least time between the snapshots by time of a state beyond memory, each of which reads and writes all of it. */
-export const coldIntervalMs = (stateBytes: number): number => stateBytes / COLD_BYTES_PER_MS;
+/**
+ * Returns the least time between the snapshots by time of a state beyond memory, each of which reads and writes all of it.
+ * An `everyMs` below the default is respected, because it also limits how long deleted values stay on the disk.
+ */
+export function coldIntervalMs(everyMs: number, stateBytes: number): number {
+  return everyMs < SNAPSHOT_INTERVAL_MS_DEFAULT ? 0 : stateBytes / COLD_BYTES_PER_MS;
+}
 
 export class SnapshotSchedule {
   /** The current number of WAL bytes between snapshots. It may change with the size of the snapshots. */

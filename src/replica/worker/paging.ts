@@ -1,6 +1,5 @@
 /** Gives a worker's pager its share of the limits and its time, and reports what it does (machine/paging). */
 import { join } from 'node:path';
-import { SynodError } from '../../base/errors.ts';
 import { RULES_15 } from '../../base/rules.ts';
 import type { HostedMachine } from '../../machine/hosted-machine.ts';
 import { KvMachine } from '../../machine/kv/machine.ts';
@@ -31,16 +30,6 @@ export function isPageable({ user, store }: HostedMachine): boolean {
   return (
     store instanceof KvMachine && (user === undefined || (user.messages !== undefined && user.latestLevel >= RULES_15))
   );
-}
-
-/** Throws if the worker's machine cannot have the setting. */
-export function checkPageable(machine: HostedMachine): void {
-  if (isPageable(machine)) return;
-  const text =
-    machine.user?.messages === undefined
-      ? "coldBytesMax needs the store or a machine with state: 'store', because any other state must be in memory. Remove the setting, or keep the state in the store."
-      : 'coldBytesMax needs a machine that imports Synod 0.15 or later. Upgrade the package that the machine imports, or remove the setting.';
-  throw new SynodError('ERR_SYNOD_CONFIG', text);
 }
 
 export class WorkerPaging {

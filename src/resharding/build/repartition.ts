@@ -211,7 +211,9 @@ export class Repartition {
     this.#kv.settle(this.#logTimeMs, this.#rules, clocks);
     this.#placement.strays.check(from);
     this.#own?.check();
-    this.#kv.checkCapacity(coldBytesMax / replicas, shardBytes);
+    const oversized = this.#kv.findOversized(coldBytesMax / replicas, shardBytes);
+    if (oversized !== undefined)
+      throw cannotReshard(`${oversized}. Choose more shards, or spread the keys over more tags.`);
     const copied = replicas * this.#kv.copiedBytes;
     const copies = `each idempotency id whose key is unknown must be copied to ${to / this.#placement.classes} shards, which needs ${formatBytes(copied)} of memory`;
     const remedy = `Wait until the ids have expired, or choose a count that has a larger common divisor with ${from}.`;
@@ -221,8 +223,16 @@ export class Repartition {
     const excess = `the new shards would hold ${formatBytes(needed)}, and the store's limit would be ${formatBytes(storeBytesMax)}`;
     throw cannotReshard(
       needed - copied > storeBytesMax
-        ? `${excess}. Raise memoryBytesMax, delete data, or choose fewer shards.`
+        ? `${excess}. Raise memoryBytesMax or coldBytesMax, delete data, or choose fewer shards.`
         : `${excess}, because ${copies}. ${remedy} Raising memoryBytesMax also helps.`,
+    );
+  }
+
+  /** Returns a warning if a new shard fits only with `coldBytesMax`. Call it after `check`. */
+  warnOfCold(shardBytes?: number): string | undefined {
+    const oversized = this.#kv.findOversized(0, shardBytes);
+    return (
+      oversized && `Without coldBytesMax, ${oversized}. Start with that setting, or restore again with more shards.`
     );
   }
 

@@ -3,7 +3,13 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SNAPSHOT_LOG_BYTES_DEFAULT } from '../../../../src/base/limits.ts';
 import { Prng } from '../../../../src/base/prng.ts';
-import { BUSY_MS, busyInterval, durableInterval, SnapshotSchedule } from '../../../../src/replica/snapshot/schedule.ts';
+import {
+  BUSY_MS,
+  busyInterval,
+  coldIntervalMs,
+  durableInterval,
+  SnapshotSchedule,
+} from '../../../../src/replica/snapshot/schedule.ts';
 
 const BYTES = 1000;
 const MS = 60_000;
@@ -116,6 +122,11 @@ test('a failed snapshot is retried with growing delays, regardless of the log', 
   assert.ok(schedule.isDue(0, 0, 16_000, false));
   schedule.failed(60, 0);
   assert.ok(schedule.isDue(0, 0, 300_000, false));
+});
+
+test('a state beyond memory lengthens the time between snapshots, unless that was set below its default', () => {
+  assert.is(Math.round(coldIntervalMs(3_600_000, 2 ** 33)), 8_192_000);
+  assert.is(coldIntervalMs(10_000, 2 ** 33), 0);
 });
 
 test.run();

@@ -161,7 +161,11 @@ test('records that fit on the disk count toward neither limit, but those that ex
     const repartition = create(1, new MemoryScratch());
     for (const [shard, image] of imagesOf(world).entries()) finish(repartition.read(shard, lent(image)));
     repartition.check({ replicas: 2, ...limits });
+    return repartition;
   };
+  const restored = check(0, { coldBytesMax: Infinity })();
+  assert.is(restored.warnOfCold(), undefined);
+  assert.match(restored.warnOfCold(10_000) as string, /Without coldBytesMax, the new shard 0 .* more shards/);
   for (const limit of [{ shardBytes: 10_000 }, { storeBytesMax: 20_000 }]) {
     assert.throws(check(0, limit), /would hold/);
     assert.throws(check(0, { ...limit, coldBytesMax: 150_000 }), /would hold/);
