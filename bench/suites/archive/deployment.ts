@@ -17,8 +17,7 @@ const PAGE_SIZE = 1000;
 const [WAIT_MS_MAX, LOOK_MS] = [120_000, 50];
 const INSTANCE = new URL('./instance.js', import.meta.url);
 const COMMAND = fileURLToPath(new URL('../../../src/cli/main.js', import.meta.url));
-const REPORT_PEAK = `data:text/javascript,import { isMainThread } from 'node:worker_threads';
-  if (isMainThread) process.on('exit', () => console.error('peak', process.resourceUsage().maxRSS));`;
+const REPORT_PEAK = new URL('./report-peak.js', import.meta.url).href;
 
 export const sum = (values: Iterable<number>): number => [...values].reduce((all, one) => all + one, 0);
 
@@ -102,5 +101,5 @@ export async function backUp(bucket: BucketServer, file: string): Promise<{ seco
   const { stderr } = await promisify(execFile)(process.execPath, args, {
     env: { ...process.env, ...bucket.environment },
   });
-  return { seconds: (performance.now() - start) / 1000, peakMb: Number(/^peak (\d+)$/m.exec(stderr)?.[1]) / 1000 };
+  return { seconds: (performance.now() - start) / 1000, peakMb: Number(/^peak (\d+)$/m.exec(stderr)?.[1]) / 1e6 };
 }

@@ -4,6 +4,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { Histogram } from '../../../src/base/histogram.ts';
 import { Prng } from '../../../src/base/prng.ts';
 import { bytes as asBytes, kv, type NodeOptions } from '../../../src/index.ts';
+import { peakResidentBytes } from '../../harness/peak-memory.ts';
 import { inTurn, runCallers } from '../../loads/callers.ts';
 import { type NodePlace, openEmbeddedNode } from '../../loads/embedded-node.ts';
 import { serveTasks } from '../../loads/instance-process.ts';
@@ -66,7 +67,7 @@ const tasks = {
   /** Writes until the process ends. */
   start: (load: Load): void => void inTurn(load.callers)(() => write(load), new AbortController().signal),
   archive: () => node.status().archive,
-  peakMb: (): number => process.resourceUsage().maxRSS / 1000,
+  peakMb: (): number => peakResidentBytes() / 1e6,
   close: (): Promise<void> => node.close(),
 };
 

@@ -3,6 +3,7 @@
  * of its own: `recipes-memory.js DIRECTORY FILL_BYTES SIZE...`.
  */
 import { bytes, kv, openCluster } from '../../../src/index.ts';
+import { peakResidentBytes } from '../../harness/peak-memory.ts';
 
 const BATCH_BYTES = 1 << 20;
 const BATCH_KEYS_MAX = 1000;
@@ -18,5 +19,5 @@ for (const size of sizes.map(Number)) {
     await store.putMany(Array.from({ length: Math.min(batch, count - at) }, (_, i) => [`k/${at + i}`, value] as const));
   await store.clear('k/');
 }
-console.log(1024 * process.resourceUsage().maxRSS);
+console.log(peakResidentBytes());
 await cluster.close();

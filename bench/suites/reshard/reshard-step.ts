@@ -1,6 +1,7 @@
 /** One step of the reshard suite, in a process of its own: `reshard-step <step> <directory> <keys>`. It prints JSON. */
 import { join } from 'node:path';
 import { type Cluster, kv, openCluster, restore } from '../../../src/index.ts';
+import { peakResidentBytes } from '../../harness/peak-memory.ts';
 import { fill, NEW_SHARDS, OLD_SHARDS } from './reshard-data.ts';
 
 export type Step = keyof typeof STEPS;
@@ -33,7 +34,7 @@ async function timed<Result>(work: () => Promise<Result>): Promise<[Result, Step
     {
       seconds,
       cpuSeconds: (user + system) / 1e6,
-      peakMb: process.resourceUsage().maxRSS / 1000,
+      peakMb: peakResidentBytes() / 1e6,
       steps: Object.fromEntries(steps),
     },
   ];
