@@ -9,7 +9,7 @@
  * @hot
  */
 
-import { IDLE_MS, PARK_US_MAX } from '../../base/limits.ts';
+import { HEARTBEAT_TICKS, IDLE_MS, PARK_US_MAX } from '../../base/limits.ts';
 import type { Sleeper } from '../../rings/doorbell.ts';
 import {
   WORKER_CLOCK_WORD,
@@ -138,13 +138,24 @@ export class WorkerLoop {
     ports.report();
     let ticks = 0;
     if (ports.clockMs[0] - this.#nextTickMs[0] >= ports.pauseMs) this.#host.paused();
-    while (ports.clockMs[0] >= this.#nextTickMs[0] && ticks < TICKS_PER_TURN) {
+    const ticksMax = this.#ticksPerTurn;
+    while (ports.clockMs[0] >= this.#nextTickMs[0] && ticks < ticksMax) {
       this.#nextTickMs[0] = this.#nextTickMs[0] + ports.tickMs;
       this.#host.tick();
       ticks += 1;
     }
-    if (ticks === TICKS_PER_TURN) this.#nextTickMs[0] = ports.clockMs[0] + ports.tickMs;
+    if (ticks === ticksMax) this.#nextTickMs[0] = ports.clockMs[0] + ports.tickMs;
     return ticks;
+  }
+
+  /**
+   * The repetitions of a call that waits for cold records make many iterations in a row late. Each of them must send a
+   * heartbeat, or their delays would add up to an election timeout.
+   */
+  get #ticksPerTurn(): number {
+    const driver = this.#host.groups[0]?.driver;
+    if (driver?.applier.paged?.pager.hasCold !== true) return TICKS_PER_TURN;
+    return Math.max(TICKS_PER_TURN, Math.min(driver.replica.state.timing.heartbeatTicks, HEARTBEAT_TICKS));
   }
 
   /**

@@ -32,6 +32,7 @@ function make() {
   };
   const host = {
     isQuiet: false,
+    groups: [] as object[],
     doWork: () => {
       calls.push('work');
       world.onWork();
@@ -98,6 +99,16 @@ test('STOP ends the loop before the next iteration', () => {
   stop();
   agent.run();
   assert.equal(calls, []);
+});
+
+test('with cold records, a late iteration runs the ticks of one heartbeat, but at most five', () => {
+  const ticksOf = (hasCold: boolean, heartbeatTicks: number): number => {
+    const { host, turnAt } = started();
+    const replica = { state: { timing: { heartbeatTicks } } };
+    host.groups.push({ driver: { applier: { paged: { pager: { hasCold } } }, replica } });
+    return count(turnAt(1000), 'tick');
+  };
+  assert.equal([ticksOf(false, 5), ticksOf(true, 1), ticksOf(true, 3), ticksOf(true, 20)], [2, 2, 3, 5]);
 });
 
 test('each iteration updates the heartbeat', () => {
