@@ -28,6 +28,7 @@ export const SUITES = [
     'snapshots',
     'archive',
     'growth',
+    'cold',
     'store',
     'recipes',
     'machines',
@@ -148,7 +149,7 @@ export const FLAGS: readonly Flag[] = [
     'bytes per write in the disk baseline (rawLogBytesPerSecond)',
     multipleOf(4 * KIB, integerIn(4 * KIB, FLUSH_BYTES_MAX)),
   ),
-  flag('stateMb', KIB, "snapshots suite: size of the machine's state in MiB", integerIn(1, 4 * KIB)),
+  flag('stateMb', KIB, 'suites snapshots and cold: size of the state in MiB', integerIn(1, 4 * KIB)),
   flag(
     'logMb',
     100,

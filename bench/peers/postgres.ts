@@ -38,7 +38,12 @@ export async function queryOnce(port: number, text: string): Promise<Record<stri
   return (await client.query(text).finally(() => client.end())).rows;
 }
 
-export async function startPostgres(directory: string, stack: (() => unknown)[]): Promise<Servers> {
+/** The primary's data is in the folder `0` of `directory`. `settings` replace the usual ones. */
+export async function startPostgres(
+  directory: string,
+  stack: (() => unknown)[],
+  settings: object = {},
+): Promise<Servers> {
   const user = process.getuid?.() === 0 ? NOBODY : undefined;
   if (user !== undefined) chownSync(directory, user.uid, user.gid);
   const options = { ...user, cwd: '/' };
@@ -52,7 +57,10 @@ export async function startPostgres(directory: string, stack: (() => unknown)[])
     if (user !== undefined) chownSync(join(standby, 'standby.signal'), user.uid, user.gid);
   }
   const serve = (data: string, own: object): Server => {
-    const flags = Object.entries({ ...SETTINGS, ...own }).flatMap(([name, value]) => ['-c', `${name}=${value}`]);
+    const flags = Object.entries({ ...SETTINGS, ...settings, ...own }).flatMap(([name, value]) => [
+      '-c',
+      `${name}=${value}`,
+    ]);
     return startServer('postgres', ['-D', data, ...flags], stack, { ...options, killSignal: 'SIGQUIT' });
   };
   // A standby that finds no primary waits five seconds before it tries again.

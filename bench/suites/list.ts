@@ -117,6 +117,10 @@ export const SUITE_LIST: Readonly<Record<SuiteName, Suite>> = {
     about: 'the memory budget, and the bytes written per byte of commands',
     cases: async () => (await import('./growth/growth.bench.ts')).growthCases(),
   },
+  cold: {
+    about: 'a state beyond memory: appends, cold reads, a start, stalls, the cost while it fits, and PostgreSQL',
+    cases: async () => (await import('./cold/cold.bench.ts')).coldCases(),
+  },
   store: {
     about: '10,000 watches, a listing over 64 shards, and memory per key',
     cases: async () => (await import('./store/store.bench.ts')).storeCases(),
