@@ -4,7 +4,9 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 
 const test = suite('bench peak-memory');
-const MODULE = new URL(import.meta.url.replace(/test\/unit\/bench\/peak-memory\.test/, 'bench/harness/peak-memory'));
+const MODULE = new URL(
+  import.meta.url.replace(/test\/integration\/bench\/peak-memory\.test/, 'bench/harness/peak-memory'),
+);
 
 test("a child's peak does not include the memory of its parent", () => {
   const held = Buffer.alloc(256 << 20, 1);
