@@ -138,7 +138,7 @@ export class WorkerLoop {
     ports.report();
     let ticks = 0;
     if (ports.clockMs[0] - this.#nextTickMs[0] >= ports.pauseMs) this.#host.paused();
-    const ticksMax = this.#ticksPerTurn;
+    const ticksMax = this.#ticksPerTurn();
     while (ports.clockMs[0] >= this.#nextTickMs[0] && ticks < ticksMax) {
       this.#nextTickMs[0] = this.#nextTickMs[0] + ports.tickMs;
       this.#host.tick();
@@ -152,7 +152,7 @@ export class WorkerLoop {
    * The repetitions of a call that waits for cold records make many iterations in a row late. Each of them must send a
    * heartbeat, or their delays would add up to an election timeout.
    */
-  get #ticksPerTurn(): number {
+  #ticksPerTurn(): number {
     const driver = this.#host.groups[0]?.driver;
     if (driver?.applier.paged?.pager.hasCold !== true) return TICKS_PER_TURN;
     return Math.max(TICKS_PER_TURN, Math.min(driver.replica.state.timing.heartbeatTicks, HEARTBEAT_TICKS));
