@@ -109,7 +109,7 @@ export class Node extends Engine {
    * is it safe to stop another member. Calls need not wait for it.
    *
    * @param timeoutMs How long to wait, in milliseconds. The default is the `startTimeoutMs` setting, which with
-   * `coldBytesMax` begins anew for as long as the node gains on the others.
+   * `coldBytesMax` restarts as long as the node's lag shrinks.
    * @throws {SynodError} `ERR_SYNOD_NO_LEADER`: in time, a shard had no leader or this node had not caught up.
    * @throws {SynodError} The error of a replica that has stopped, such as `ERR_SYNOD_NONDETERMINISTIC`.
    * @throws {SynodError} `ERR_SYNOD_DIRECTORY_MISMATCH`: the machine cannot be added to the store, because a key begins with `{`.

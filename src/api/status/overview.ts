@@ -105,7 +105,7 @@ export interface MemoryOverview {
   usedBytes: number;
   limitBytes: number;
   isFull: boolean;
-  /** The part of the state that is on disk, its limit, and the reads of it so far. It is absent while there is none. */
+  /** The part of the state that is on disk, its limit, and its reads so far. Absent if nothing is on disk. */
   cold?: { bytes: number; limitBytes: number; reads: number };
   /** The keys and the bytes of each shard. They are null if the state is not in the kv store, which alone reports them. */
   shards?: [keys: number | null, bytes: number | null][];

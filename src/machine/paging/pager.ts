@@ -2,7 +2,7 @@
  * Keeps the stores of one worker within a budget of memory, by moving records to its scratch file. Which records are in
  * memory is not a part of the state: it changes no reply, revision, digest or image, and members may differ in it.
  *
- * Records leave only in `settle`, which runs between commands, queries and steps, where nobody holds an address. A command
+ * Records leave only in `settle`, which runs between commands, queries and steps, when no record's address is in use. A command
  * therefore never writes to the file.
  */
 import { assert } from '../../base/assert.ts';

@@ -58,7 +58,7 @@ export class RunFile {
   #isUsed = new Uint8Array(0);
   #usedUnits = 0;
   #end = 0;
-  /** The search for room goes on from here, and has yet to see the units that were freed since it last began anew. */
+  /** The search for space continues from here. It has not yet seen the units that were freed since it last restarted. */
   #cursor = 0;
   #freedUnits = 0;
   /** True if the disk has refused to extend the file. */

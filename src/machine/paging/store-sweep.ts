@@ -147,7 +147,7 @@ export class StoreSweep {
     }
   }
 
-  /** Returns true if the leaf had a stale run. Its records then stay in memory, and are written anew when they next leave. */
+  /** Returns true if the leaf had a stale run. Its records then stay in memory, and are rewritten at their next eviction. */
   #tidyLeaf(): boolean {
     const { store, cold } = this;
     const { keys } = store;

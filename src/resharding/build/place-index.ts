@@ -101,7 +101,7 @@ export class PlaceIndex {
     };
   }
 
-  /** Advances a level to its first entry that is not below a record's key. Returns false if there is none. */
+  /** Advances a level to its first entry that is not below a record's key. Returns false if no such entry exists. */
   #seek(path: readonly Level[], depth: number, words: Int32Array, at: number): boolean {
     const level = path[depth];
     const { node } = level;

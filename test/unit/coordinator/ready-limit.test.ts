@@ -1,4 +1,4 @@
-/** When the time limit of `node.ready()` begins anew. */
+/** When the time limit of `node.ready()` restarts. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { ReadyLimit } from '../../../src/coordinator/readiness.ts';
