@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { mock } from 'node:test';
 import { Worker } from 'node:worker_threads';
 import { Redis } from 'ioredis';
 import { suite } from 'uvu';
@@ -219,7 +220,13 @@ test('a node that cannot open its new shards closes, and no longer reports a pau
   await node.close();
   assert.is(await codeOf(kv(node).get('key')), 'ERR_SYNOD_CLOSED');
   assert.is(node.status().reshard, undefined);
-  assert.equal(node.status(), node.peers.status());
+  // A status holds the age of each snapshot, so the clock must not advance between the two.
+  mock.timers.enable({ apis: ['Date'], now: Date.now() });
+  try {
+    assert.equal(node.status(), node.peers.status());
+  } finally {
+    mock.timers.reset();
+  }
 });
 
 more('a machine that cannot be split is refused without a pause', async () => {
